@@ -11,7 +11,7 @@ use clap::{ArgMatches, Command};
 use parking_lot::Mutex;
 
 use super::connection::ConnectionArgs;
-use logbus_model::SuggestedCommand;
+use logbus_model::{SuggestedCommand, Warning};
 
 const BOOTSTRAP: &str = "--bootstrap-server";
 const PROFILE: &str = "--profile";
@@ -80,6 +80,14 @@ pub(crate) fn for_destination(messages: &[String]) -> Vec<String> {
     let Some(current) = current else { return messages.to_vec() };
     let options = current.destination_options();
     messages.iter().map(|message| current.complete_with(message, &options)).collect()
+}
+
+/// Prints warnings whose commands are meant for the destination.
+pub(crate) fn warn_for_destination(warnings: &[Warning]) {
+    for warning in warnings {
+        let text = for_destination(std::slice::from_ref(&warning.text)).concat();
+        crate::note::warning(&Warning { text, reason: warning.reason });
+    }
 }
 
 /// Adds the connection options to one command.

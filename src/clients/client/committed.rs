@@ -127,6 +127,19 @@ pub(super) async fn commit(
     committer: Option<Committer<'_>>,
     offsets: &[(At, CommittedOffset)],
 ) -> Result<BTreeMap<At, ErrorCode>> {
+    commit_with_retention(cluster, group, committer, offsets, None).await
+}
+
+async fn commit_with_retention(
+    cluster: &Cluster,
+    group: &str,
+    committer: Option<Committer<'_>>,
+    offsets: &[(At, CommittedOffset)],
+    retention_ms: Option<i64>,
+) -> Result<BTreeMap<At, ErrorCode>> {
+    /// The last version of OffsetCommit in which a client chooses the retention (KIP-211).
+    const LAST_VERSION_WITH_RETENTION: i16 = 4;
+
     let partition = |(at, committed): &(At, CommittedOffset)| OffsetCommitRequestPartition {
         partition_index: at.1,
         committed_offset: committed.offset,
@@ -145,9 +158,11 @@ pub(super) async fn commit(
         member_id: committer.map_or_else(String::new, |c| c.member_id.to_owned()),
         group_instance_id: committer.and_then(|c| c.instance_id).map(str::to_owned),
         topics: topics.into_iter().map(topic).collect(),
-        ..Default::default()
+        retention_time_ms: retention_ms.unwrap_or(-1),
     };
-    let response = cluster.request(Target::Group(group), &request).await?;
+
+    let max_version = retention_ms.map_or(i16::MAX, |_| LAST_VERSION_WITH_RETENTION);
+    let response = cluster.request_up_to(Target::Group(group), &request, max_version).await?;
     let codes = response.topics.into_iter().flat_map(|t| {
         t.partitions.into_iter().map(move |p| ((t.name.clone(), p.partition_index), ErrorCode::from_code(p.error_code)))
     });
@@ -259,5 +274,23 @@ impl Cluster {
         offsets: &[(At, CommittedOffset)],
     ) -> Result<BTreeMap<At, ErrorCode>> {
         commit(self, group, None, offsets).await
+    }
+
+    /// Commits offsets that do not expire, for an empty group. They have no leader epochs. A broker that no longer
+    /// offers that applies its own retention.
+    ///
+    /// # Errors
+    /// [`ClientError`] if the request fails. Each partition has its own result.
+    pub async fn commit_lasting(
+        &self,
+        group: &str,
+        offsets: &[(At, CommittedOffset)],
+    ) -> Result<BTreeMap<At, ErrorCode>> {
+        const CENTURY_MS: i64 = 100 * 365 * 86_400_000;
+
+        match commit_with_retention(self, group, None, offsets, Some(CENTURY_MS)).await {
+            Err(error) if error.kind() == crate::ErrorKind::Unsupported => commit(self, group, None, offsets).await,
+            codes => codes,
+        }
     }
 }

@@ -141,8 +141,12 @@ pub const PLAN_TOPIC: &str = "__logbus_reassignment";
 /// The topic that holds what `logbus groups declare` has declared.
 pub const DECLARATIONS_TOPIC: &str = "__logbus_groups";
 
+/// The topic that holds a copy of the progress of each redrive, which outlasts its group.
+pub const PROGRESS_TOPIC: &str = "__logbus_progress";
+
 /// Returns whether a topic is internal. Brokers do not flag the topics of logbus's tools, nor the topic in which tiered
 /// storage keeps the locations of its segments, although the remote records of every tiered topic are lost without it.
 pub fn is_internal_topic(name: &str, is_flagged: bool) -> bool {
-    is_flagged || ["__remote_log_metadata", "__logbus_failover", PLAN_TOPIC, DECLARATIONS_TOPIC].contains(&name)
+    let of_tools = ["__logbus_failover", PLAN_TOPIC, DECLARATIONS_TOPIC, PROGRESS_TOPIC];
+    is_flagged || name == "__remote_log_metadata" || of_tools.contains(&name)
 }

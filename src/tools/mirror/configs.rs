@@ -3,7 +3,7 @@
 //! It makes no change that deletes records. It keeps what an operator has set in the destination, except for a limit below
 //! the source's, with which the standby would lack records.
 
-use logbus_model::CollectRows as _;
+use logbus_model::{CollectRows as _, Warning};
 use logbus_ops::configs::{self, Change, Resource, Source};
 use logbus_transfer::copy::{Job, TopicPair};
 use logbus_transfer::transfer::preflight::{self, Configs, SourceConfigs};
@@ -20,10 +20,10 @@ pub(crate) async fn follow(
     let Some(source) = &pair.configs else { return Ok(()) };
     let changed = previous.map(|previous| changed(previous, source)).unwrap_or_default();
     for (name, kept) in preflight::higher_retention(&changed, &pair.destination_configs) {
-        preflight.warnings.push(format!(
+        preflight.warnings.push(Warning::observation(format!(
             "topic {} keeps {name}={kept}, although its source now has {}; a standby never deletes records",
             pair.to, changed[&name]
-        ));
+        )));
     }
 
     let mut wanted = source.for_standby(&pair.destination_configs);
@@ -51,7 +51,10 @@ pub(crate) async fn follow(
         }
         Err(error) if error.is_retriable() => return Err(error.into()),
         // The records are worth copying all the same, and the risks say what that means for them.
-        Err(error) => preflight.warnings.push(format!("{} cannot follow the configs of its source: {error}", pair.to)),
+        Err(error) => {
+            let text = format!("{} cannot follow the configs of its source: {error}", pair.to);
+            preflight.warnings.push(Warning::observation(text));
+        }
     }
     Ok(())
 }

@@ -12,6 +12,7 @@ pub use self::replacement::Replacement;
 pub use self::selection::Selection;
 use crate::{Result, with_hint};
 use logbus_client::{At, Cluster, Isolation, LocalBoxFuture, glob_matches};
+use logbus_model::Warning;
 use logbus_ops::OpsError;
 use logbus_ops::topics::DescribedTopic;
 use logbus_transfer::bounded::{Extents, Leaders};
@@ -31,7 +32,7 @@ pub struct Failback {
     /// The topics, as they will be created again.
     pub replacements: Vec<Replacement>,
     /// The topics that are left out, the records that are given up, and the configs that differ.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 /// Plans to empty the selected topics of the `old` cluster. `on_topic` gets the name of each topic before its records are
@@ -65,7 +66,7 @@ pub fn plan<'f>(
             let loss = records::find_loss(old, active, topic).await;
             if is_discarded(name) {
                 let loss = loss.unwrap_or_else(|error| Some(format!("cannot compare {name}: {}", with_hint(&error))));
-                warnings.extend(loss.map(|loss| format!("{loss}; --discard deletes the topic all the same")));
+                warnings.extend(loss.map(|loss| Warning::effect(format!("{loss}; --discard deletes the topic all the same"))));
             } else if let Some(loss) = loss? {
                 losses.insert(name.clone(), loss);
             }

@@ -9,7 +9,7 @@ use crate::notes::{self, Note, Notes};
 use crate::{Result, blocked, fence, listed};
 use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{Cluster, LocalBoxFuture, Topics, glob_matches};
-use logbus_model::{CollectRows, TimestampMs, plural};
+use logbus_model::{CollectRows, TimestampMs, Warning, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::translated::STANDBY_GROUP;
 use logbus_ops::topic_patterns::TopicSelection;
@@ -33,7 +33,7 @@ pub struct Failover {
     #[serde(skip)]
     pub shortfalls: Vec<Shortfall>,
     /// What could not be checked, or is left to the operator.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// The number of topics that this run has fenced.
     pub fenced: usize,
     /// Whether the topics come from several clusters, so that a failover must name them.
@@ -103,13 +103,12 @@ pub fn run<'f>(
 
         let mut failover = Failover { fenced, needs_selection: !sources.is_empty(), ..describe(&selected, &notes) };
         if failover.needs_selection {
-            failover.warnings.push(format!("{ambiguity}; -o wide shows the source of each topic"));
+            failover.warnings.push(Warning::observation(format!("{ambiguity}; -o wide shows the source of each topic")));
         }
         if !left_out.is_empty() {
             let topics = listed(&left_out);
-            failover
-                .warnings
-                .push(format!("left out {topics}, which no standby has noted; name a topic to fence it too"));
+            let text = format!("left out {topics}, which no standby has noted; name a topic to fence it too");
+            failover.warnings.push(Warning::observation(text));
         }
 
         failover.shortfalls.extend(shortfalls);
@@ -210,9 +209,8 @@ fn describe(selected: &[String], notes: &Notes) -> Failover {
     failover.shortfalls = noted.into_iter().map(|fact| Shortfall::new(Part::Records, fact, hint)).collect();
     if without_groups > 0 {
         let topics = plural(without_groups, "topic");
-        failover
-            .warnings
-            .push(format!("no sync of group offsets is noted for {topics}; check that each group has one"));
+        let text = format!("no sync of group offsets is noted for {topics}; check that each group has one");
+        failover.warnings.push(Warning::observation(text));
     }
     failover
 }

@@ -14,7 +14,7 @@ use crate::notes::{self, Note, Notes};
 use crate::plan::was_written_to;
 use crate::{Result, blocked};
 use logbus_client::{Cluster, ErrorKind, Isolation, Producer, ProducerConfig, ProducerRecord, Topics};
-use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, format};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Warning, format};
 use logbus_ops::groups::translated::STANDBY_GROUP;
 use logbus_ops::topic_patterns::FENCE_TOPIC;
 use logbus_transfer::bounded::{Extents, Leaders};
@@ -67,7 +67,7 @@ pub(crate) async fn is_offline(cluster: &Cluster) -> Result<bool> {
 
 /// Returns a warning if a standby may not read the topic of the fences. It then relies on the notes, which have the
 /// fences too. So it fails if a destination has records but no note, which may have been a fence that has expired.
-pub(crate) async fn check_access(destination: &Cluster, pairs: &[TopicPair]) -> Result<Option<String>> {
+pub(crate) async fn check_access(destination: &Cluster, pairs: &[TopicPair]) -> Result<Option<Warning>> {
     match read(destination).await {
         Err(error) if error.kind() == ErrorKind::Denied => {}
         fences => return Ok(fences.map(|_| None)?),
@@ -85,10 +85,10 @@ pub(crate) async fn check_access(destination: &Cluster, pairs: &[TopicPair]) -> 
             ));
         }
     }
-    Ok(Some(format!(
+    Ok(Some(Warning::observation(format!(
         "the standby may not read topic {FENCE_TOPIC} in the destination, so it sees a fence only until the offsets \
          of group {STANDBY_GROUP} expire"
-    )))
+    ))))
 }
 
 /// Stores the notes of fenced topics for good.

@@ -1,6 +1,6 @@
 //! Everything in `logbus copy` that spans topics. `logbus_transfer::copy` copies each of them.
 //!
-//! A [`Plan`] has a preflight, after which it runs `once` or as a `standby`. `verify` compares the result with the
+//! A [`Plan`] has a preflight with its `refusals`, after which it runs `once` or as a `standby`. `verify` compares the result with the
 //! source, as `entries`. A standby follows `configs`, and leaves `notes` in the destination, from which `origins` finds
 //! loops. A `failover` turns them into a `fence`, and `failback` empties the topics that have moved.
 //! `lock` keeps two copies from sharing their state.
@@ -18,6 +18,7 @@ mod once;
 mod origins;
 mod plan;
 mod purged;
+mod refusals;
 mod standby;
 mod verify;
 
@@ -25,7 +26,7 @@ pub use lock::StateLock;
 pub use mirror_maker::{ConnectorConfig, Connectors, Endpoint, MirrorMaker};
 pub use once::{Finished, copy_once};
 pub use plan::{Plan, Preflight};
-pub use standby::{GroupCounts, Health, Notice, Status, TopicStatus, follow};
+pub use standby::{GroupCounts, Health, Status, TopicStatus, follow};
 pub use verify::{TopicCounts, Verification, verify};
 
 use logbus_ops::OpsError;

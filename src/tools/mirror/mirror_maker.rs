@@ -6,14 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use logbus_client::Properties;
-use logbus_model::CollectRows as _;
-use logbus_model::plural;
+use logbus_client::shortfall::{Part, Partial, Shortfall};
+use logbus_model::{CollectRows as _, Warning, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::translated::STANDBY_GROUP;
 use logbus_ops::topic_patterns::Rename;
 use logbus_transfer::copy;
 
 use crate::origins::Origins;
+use crate::refusals::refuse_losses;
 use crate::{Plan, Result, blocked};
 
 const PACKAGE: &str = "org.apache.kafka.connect.mirror";
@@ -92,7 +93,7 @@ impl Endpoint {
     }
 
     /// Returns what the workers must have in order to connect.
-    fn requirements(&self, side: &str) -> Vec<String> {
+    fn requirements(&self, side: &str) -> Vec<Warning> {
         let configs = self.client_configs();
         let keys = |matches: fn(&str, &str) -> bool| {
             let keys = configs.iter().filter(|(key, value)| matches(key, value)).map(|(key, _)| key.as_str());
@@ -105,7 +106,7 @@ impl Endpoint {
         let uses_sasl = configs["security.protocol"].to_ascii_uppercase().starts_with("SASL");
         let jaas = (uses_sasl && !configs.contains_key("sasl.jaas.config"))
             .then(|| format!("the {side} has no sasl.jaas.config, so the workers use their own credentials"));
-        [files, providers, jaas].into_iter().flatten().collect()
+        [files, providers, jaas].into_iter().flatten().map(Warning::observation).collect()
     }
 }
 
@@ -260,43 +261,61 @@ impl MirrorMaker {
     }
 
     /// Returns the ways in which the connectors will differ from a copy of these topics.
-    fn differences(&self, topics: &[&str]) -> Result<Vec<String>> {
+    fn differences(&self, topics: &[&str]) -> Result<Partial<Vec<Warning>>> {
         let (skipped, copied): (Vec<&str>, Vec<&str>) = topics.iter().partition(|topic| is_internal(topic));
         let skips = format!("MirrorMaker 2 does not copy {}, because it treats such names as internal", list(&skipped));
         if copied.is_empty() {
             return Err(blocked(skips, "remove --mirror-maker to copy with logbus"));
         }
-        let mut warnings = Vec::from_iter((!skipped.is_empty()).then_some(skips));
+        let hint = "leave such topics out with --exclude, and copy them with logbus";
+        let shortfalls = Vec::from_iter((!skipped.is_empty()).then(|| Shortfall::new(Part::Topics, skips, hint)));
+
+        let mut warnings = Vec::new();
         let renamed: Vec<&str> = copied.into_iter().filter(|topic| topic.ends_with("heartbeats")).collect();
         if !renamed.is_empty() && self.policy()? == Policy::Identity {
             let topics = list(&renamed);
             let id = self.id();
-            warnings.push(format!("MirrorMaker 2 adds the prefix {id}. to names that end in heartbeats: {topics}"));
+            let text = format!("MirrorMaker 2 adds the prefix {id}. to names that end in heartbeats: {topics}");
+            warnings.push(Warning::effect(text));
         }
         if !self.syncs_configs {
-            warnings
-                .push("MirrorMaker 2 creates missing topics and partitions even without --create-topics".to_owned());
+            warnings.push(Warning::effect("MirrorMaker 2 creates missing topics and partitions even without --create-topics"));
         }
         if self.destination.properties.get("compression.type").is_none() {
-            warnings.push("MirrorMaker 2 does not keep the source's codec; add -z CODEC to compress".to_owned());
+            warnings.push(Warning::effect("MirrorMaker 2 does not keep the source's codec; add -z CODEC to compress"));
         }
-        Ok([warnings, self.source.requirements("source"), self.destination.requirements("destination")].concat())
+
+        warnings.extend(self.source.requirements("source"));
+        warnings.extend(self.destination.requirements("destination"));
+        Ok(Partial::new(warnings, shortfalls))
     }
 
-    /// Checks the topics that `plan` selects now, and returns warnings. Changes nothing.
+    /// Checks the topics that `plan` selects now, and returns warnings and what is left out. Changes nothing.
     ///
     /// # Errors
-    /// Fails if a cluster does not respond, if MirrorMaker would copy none of the topics, or if they are a standby of
-    /// the destination.
-    pub async fn check(&self, plan: &Plan) -> Result<Vec<String>> {
+    /// Fails if a cluster does not respond, if MirrorMaker would copy none of the topics, if they are a standby of the
+    /// destination, or if that would delete their records.
+    pub async fn check(&self, plan: &Plan) -> Result<Partial<Vec<Warning>>> {
         let names = plan.topics().await?;
-        let mut warnings = self.differences(&names.iter().map(|(from, _)| from.as_str()).collect::<Vec<_>>())?;
+        let sources = Vec::from_iter(names.iter().map(|(from, _)| from.as_str()));
+        let (mut warnings, shortfalls) = self.differences(&sources)?.into_parts();
         Origins::read(plan, &names).await?.refuse_loops()?;
+
+        let mut losses = Vec::new();
         let pairs = copy::describe_pairs(&plan.template, &names).await?;
         for pair in pairs.iter().filter(|pair| pair.destination_partitions.is_some()) {
-            warnings.extend(pair.risks(&plan.template).await?.iter().map(|risk| risk.with_command(&pair.to)));
+            for risk in pair.risks(&plan.template).await? {
+                let text = risk.with_command(&pair.to);
+                // With `syncs_configs`, the destination gets the source's configs.
+                if risk.loses_records && !plan.options.allows_partial && !self.syncs_configs {
+                    losses.push(text);
+                } else {
+                    warnings.push(Warning::observation(text));
+                }
+            }
         }
-        Ok(warnings)
+        refuse_losses(losses)?;
+        Ok(Partial::new(warnings, shortfalls))
     }
 }
 
@@ -402,9 +421,10 @@ mod tests {
 
     #[test]
     fn topics_that_mirror_maker_skips_or_renames_are_named() {
-        let warnings = mirror("*", "*").differences(&["__own", "a.replica", "node-heartbeats"]).unwrap();
-        assert!(warnings[0].contains("does not copy __own, because"), "{warnings:?}");
-        assert!(warnings[1].ends_with(": node-heartbeats"), "{warnings:?}");
+        let differences = mirror("*", "*").differences(&["__own", "a.replica", "node-heartbeats"]).unwrap();
+        let (warnings, shortfalls) = differences.into_parts();
+        assert!(shortfalls[0].fact.contains("does not copy __own, because"), "{shortfalls:?}");
+        assert!(warnings[0].text.ends_with(": node-heartbeats"), "{warnings:?}");
         assert!(mirror("__own", "__own").differences(&["__own"]).is_err());
     }
 }

@@ -7,8 +7,8 @@ use std::sync::atomic::AtomicBool;
 
 use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{LocalBoxFuture, glob_matches};
-use logbus_model::{CollectRows as _, TimestampMs, format, plural};
-use logbus_transfer::copy::{self, CopyProgress, Job, Options, Outcome, TopicPair, Translation, Until};
+use logbus_model::{CollectRows as _, TimestampMs, Warning, format, plural};
+use logbus_transfer::copy::{self, CopyProgress, Job, Notice, Options, Outcome, TopicPair, Translation, Until};
 use logbus_transfer::transfer::TransferError;
 use logbus_transfer::transfer::preflight::has_policy;
 
@@ -118,7 +118,8 @@ pub fn copy_once<'f>(
             if let (Err(error), Some(translation)) =
                 (update_notes(plan, preflight, &finished, started_ms).await, &mut finished.translation)
             {
-                translation.warnings.push(format!("`logbus failover` will not know of this run: {error}"));
+                let text = format!("`logbus failover` will not know of this run: {error}");
+                translation.warnings.push(Warning::convenience(text));
             }
         }
         Ok(finished)
@@ -139,7 +140,7 @@ async fn stale_values(
     }
     let job = Job { dry_run: true, until: Until::End, ..plan.job(&pair.from, &pair.to) };
     let mut options = options.clone();
-    (options.schemas, options.on_warning) = (None, None);
+    (options.schemas, options.on_notice) = (None, None);
     let missing = copy::run_with(&job, &options, stop, &mut |_| {}).await?.report.counts.copied;
     let kind = if pair.destination_configs.is_empty() { "may be" } else { "is" };
     let records = plural(format::grouped(missing), "record");
@@ -193,9 +194,10 @@ async fn note_recovery(plan: &Plan, preflight: &Preflight, finished: &Finished) 
     // A cluster that refuses the topic of the fences still has the notes.
     if let Err(error) = fence::write(destination, &recovered).await
         && notes::write(destination, &recovered).await.is_err()
-        && let Some(warn) = plan.options.on_warning
+        && let Some(on_notice) = plan.options.on_notice
     {
-        warn(&format!("`logbus failback` will not know of this run: {error}"));
+        // A fail back then compares all records.
+        on_notice(Notice::Warning(Warning::convenience(format!("`logbus failback` will not know of this run: {error}"))));
     }
     Ok(())
 }

@@ -1,11 +1,10 @@
 //! What to copy, and the checks before the first record moves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use logbus_client::shortfall::{Part, Shortfall, facts};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{Cluster, Isolation, LocalBoxFuture, OffsetAt, Topics, glob_matches};
-use logbus_model::CollectRows;
-use logbus_model::plural;
+use logbus_model::{CollectRows, Warning, plural};
 use logbus_ops::OpsError;
 use logbus_ops::topic_patterns::{Rename, is_pattern};
 use logbus_ops::topics::{self, NewTopic};
@@ -14,6 +13,7 @@ use logbus_transfer::transfer::preflight::SourceConfigs;
 use logbus_transfer::transfer::{TopicIdentity, hidden};
 
 use crate::origins::Origins;
+use crate::refusals::{self, Start};
 use crate::{MAX_LISTED, Result, blocked, configs, fence, notes, with_hint};
 
 /// A copy of one or many topics.
@@ -49,7 +49,7 @@ pub struct Preflight {
     /// The configs that were set or that a preview would set, each as `topic T now has NAME=VALUE`.
     pub reconfigured: Vec<String>,
     /// Things that the operator should know.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// What ACLs may hide in the source.
     pub hidden: Vec<Shortfall>,
     /// The subjects that could not be transferred, each with a message.
@@ -73,7 +73,7 @@ pub(crate) enum Stage<'a> {
 
 impl Preflight {
     /// Returns what the copy will lack, whatever happens to its records.
-    pub(crate) fn shortfalls(&self) -> Vec<Shortfall> {
+    pub fn shortfalls(&self) -> Vec<Shortfall> {
         let hint = "resolve the cause for each subject, and run the command again";
         let subjects = self.failed_subjects.values().map(|fact| Shortfall::new(Part::Schemas, fact, hint));
         self.hidden.iter().cloned().chain(subjects).collect()
@@ -171,9 +171,14 @@ impl Plan {
             if self.is_into_itself(&names).await? {
                 return Err(OpsError::Invalid(format!("cannot copy topic {} into itself", self.from)).into());
             }
+
+            let mut resumed = BTreeSet::new();
             for (from, to) in &names {
-                copy::check_progress(&self.job(from, to), [&source, &destination]).await?;
+                if copy::has_progress(&self.job(from, to), [&source, &destination]).await? {
+                    resumed.insert(from);
+                }
             }
+
             let pairs = copy::describe_pairs(job, &names).await?;
             let is_same_cluster = copy::is_same_cluster(&job.source, &job.destination).await?;
             let failed_over = self.check_failover(&pairs, &source, is_same_cluster).await?;
@@ -184,20 +189,25 @@ impl Plan {
             if job.until == Until::Never || !is_same_cluster {
                 Origins::read(self, &names).await?.refuse_loops()?;
             }
+
+            let mut had_standby = Vec::new();
+            if job.until == Until::Never {
+                let notes = notes::listed(&job.destination).await?;
+                let origin = |to: &String| notes.get(to)?.origins.first().filter(|origin| origin.cluster == source);
+                let noted = names.iter().filter(|(from, to)| origin(to).is_some_and(|origin| origin.topic == *from));
+                had_standby.extend(noted.map(|(from, _)| from.clone()));
+            }
+            let ordinary = pairs.iter().filter(|pair| !failed_over.contains(&pair.to) && !had_standby.contains(&pair.from));
+            let starts = ordinary.map(|pair| Start { pair, has_progress: resumed.contains(&pair.from) });
+            refusals::check(self, &Vec::from_iter(starts)).await?;
+
             if let Some(schemas) = self.options.schemas.as_ref().filter(|_| !failed_over.is_empty()) {
                 schemas.only_add();
             }
             let hidden = self.hidden().await?;
-            let mut preflight =
-                Preflight { hidden, failed_over, is_same_cluster, ..self.prepare(pairs, Stage::Start).await? };
-            if job.until == Until::Never {
-                preflight.warnings.extend(unseen_fences);
-                preflight.warnings.extend(facts(&preflight.shortfalls()));
-                let notes = notes::listed(&job.destination).await?;
-                let origin = |to: &String| notes.get(to)?.origins.first().filter(|origin| origin.cluster == source);
-                let noted = names.iter().filter(|(from, to)| origin(to).is_some_and(|origin| origin.topic == *from));
-                preflight.had_standby = noted.map(|(from, _)| from.clone()).collect();
-            }
+            let prepared = self.prepare(pairs, Stage::Start).await?;
+            let mut preflight = Preflight { hidden, failed_over, had_standby, is_same_cluster, ..prepared };
+            preflight.warnings.extend(unseen_fences);
             Ok(preflight)
         })
     }
@@ -245,8 +255,11 @@ impl Plan {
     /// Transfers the subjects of these topics, or all. Returns a message for each that has failed.
     pub(crate) async fn sync_subjects(&self, topics: Option<&[String]>) -> Result<BTreeMap<String, String>> {
         let Some(schemas) = &self.options.schemas else { return Ok(BTreeMap::new()) };
-        let describe = |(name, error)| {
-            let message = format!("subject {name} is not copied: {}", with_hint(&error));
+        let describe = |(name, error): (String, _)| {
+            let message = match name.is_empty() {
+                true => format!("some subjects may not be copied: {}", with_hint(&error)),
+                false => format!("subject {name} is not copied: {}", with_hint(&error)),
+            };
             (name, message)
         };
         Ok(schemas.sync_subjects(topics).await?.into_iter().map(describe).to_map())
@@ -303,7 +316,8 @@ impl Plan {
                 configs::follow(job, pair, previous_configs, &mut preflight).await?;
             }
             for risk in pair.risks(job).await? {
-                preflight.warnings.push(risk.with_command(&pair.to));
+                // A loss of the records to copy was refused or allowed by now, and the copier reports a later one.
+                preflight.warnings.push(Warning::observation(risk.with_command(&pair.to)));
             }
         }
         preflight.warnings.extend(uncompared(&pairs));
@@ -312,7 +326,7 @@ impl Plan {
     }
 
     /// Returns the warning about destinations that have fewer replicas than their sources, or need fewer for a write.
-    async fn less_durable(&self, pairs: &[TopicPair], created: &[String]) -> Result<Option<String>> {
+    async fn less_durable(&self, pairs: &[TopicPair], created: &[String]) -> Result<Option<Warning>> {
         let (from, to): (Vec<String>, Vec<String>) = pairs.iter().map(|p| (p.from.clone(), p.to.clone())).unzip();
         let source = self.template.source.metadata(Topics::Named(&from)).await?;
         let destination = self.template.destination.metadata(Topics::Named(&to)).await?;
@@ -330,13 +344,12 @@ impl Plan {
             (now < before).then(|| format!("{} has min.insync.replicas={now} instead of {before}", pair.to))
         };
         let differences = Vec::from_iter(pairs.iter().filter_map(difference));
-        Ok(differences.split_first().map(|(first, others)| match others.len() {
-            0 => format!("the destination is less durable than the source: {first}"),
-            count => format!(
-                "the destination is less durable than the source: {first}, and so it is for {}",
-                plural(count, "other topic")
-            ),
-        }))
+        let Some((first, others)) = differences.split_first() else { return Ok(None) };
+        let others = match others.len() {
+            0 => String::new(),
+            count => format!(", and so it is for {}", plural(count, "other topic")),
+        };
+        Ok(Some(Warning::observation(format!("the destination is less durable than the source: {first}{others}"))))
     }
 
     /// Returns the replication factor of the topics that a preview would create, which is the destination's default.
@@ -357,11 +370,13 @@ pub(crate) async fn was_written_to(destination: &Cluster, pair: &TopicPair) -> R
 }
 
 /// Returns the warning about topics whose configs are unknown on one side.
-fn uncompared(pairs: &[TopicPair]) -> Option<String> {
+fn uncompared(pairs: &[TopicPair]) -> Option<Warning> {
     let unknown = pairs.iter().filter(|pair| pair.configs.is_none() || pair.destination_configs.is_empty());
     let names: Vec<&str> = unknown.map(|pair| pair.from.as_str()).collect();
     let topics = if names.len() > MAX_LISTED { plural(names.len(), "topic") } else { names.join(", ") };
     (!names.is_empty()).then(|| {
-        format!("cannot compare the retention of {topics} with the destination's; this needs DescribeConfigs on both")
+        Warning::observation(format!(
+            "cannot compare the retention of {topics} with the destination's; this needs DescribeConfigs on both"
+        ))
     })
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use logbus_client::{At, Isolation, OffsetAt};
+use logbus_model::Warning;
 use logbus_ops::records;
 use logbus_transfer::copy::{Copied, TopicPair};
 use logbus_transfer::transfer::Translated;
@@ -21,7 +22,7 @@ pub(crate) fn is_purged(pair: &TopicPair) -> bool {
 /// Deletes the copies of the records that Streams has purged. Returns a warning if that fails.
 ///
 /// Only a copy that moves the groups does so, because any other may have readers of its own.
-pub(crate) async fn follow(plan: &Plan, pair: &TopicPair, copied: &Copied) -> Option<String> {
+pub(crate) async fn follow(plan: &Plan, pair: &TopicPair, copied: &Copied) -> Option<Warning> {
     if !is_purged(pair) || plan.groups.is_none() || plan.template.dry_run {
         return None;
     }
@@ -29,7 +30,8 @@ pub(crate) async fn follow(plan: &Plan, pair: &TopicPair, copied: &Copied) -> Op
         Ok(cause) => cause?,
         Err(error) => with_hint(&error),
     };
-    Some(format!("{} keeps the records that Kafka Streams has purged in the source: {cause}", pair.to))
+    let text = format!("{} keeps the records that Kafka Streams has purged in the source: {cause}", pair.to);
+    Some(Warning::observation(text))
 }
 
 /// Returns the cause if the destination refuses.

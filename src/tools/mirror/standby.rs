@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::LocalSet;
 
-pub use self::status::{GroupCounts, Health, Notice, Status, TopicStatus};
+pub use self::status::{GroupCounts, Health, Status, TopicStatus};
 pub(crate) use self::synced::SyncedOffsets;
 use crate::{Finished, Plan, Preflight, Result, failover, fence};
 use logbus_client::LocalBoxFuture;
@@ -35,7 +35,7 @@ use logbus_client::shortfall::facts;
 use logbus_model::SortRows;
 use logbus_ops::OpsError;
 use logbus_tasks::JoinSet;
-use logbus_transfer::copy::{Copied, Outcome, TopicPair};
+use logbus_transfer::copy::{Copied, Notice, Outcome, TopicPair};
 use logbus_transfer::transfer::TransferError;
 
 /// Maximum number of topics whose records are in memory at once.
@@ -169,7 +169,7 @@ pub fn follow(
     Box::pin(async move {
         // Each checkpoint of each topic syncs a file.
         plan.options.checkpoint_interval += Duration::from_millis(10) * preflight.pairs.len().min(1_000) as u32;
-        (plan.options.patience, plan.options.on_warning) = (Some(PATIENCE), None);
+        (plan.options.patience, plan.options.on_notice) = (Some(PATIENCE), None);
         let (topics, tasks, refusal, lease, stopping) = Default::default();
         status.lock().hidden = facts(&preflight.hidden);
         status.lock().failed_subjects.clone_from(&preflight.failed_subjects);
@@ -202,6 +202,9 @@ pub fn follow(
             let mut ended = standby.tasks.take().join_all().await;
             ended.sort_rows_by(|one, other| one.0.cmp(&other.0));
             let mut finished = Finished { is_refused: standby.is_refused(), ..Finished::default() };
+            if !finished.is_refused {
+                finished.left_behind = standby.status.lock().shortfalls(&|name| standby.topics.borrow().contains_key(name));
+            }
             for (name, result) in ended {
                 match result {
                     Ok(outcome) => finished.outcomes.push(outcome),

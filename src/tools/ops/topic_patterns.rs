@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use crate::{OpsError, Result};
-use logbus_client::{Cluster, DECLARATIONS_TOPIC, Metadata, Topic, glob_matches};
+use logbus_client::{Cluster, DECLARATIONS_TOPIC, Metadata, PROGRESS_TOPIC, Topic, glob_matches};
 use logbus_model::TopicName;
 
 /// The topic in which a Schema Registry stores its schemas.
@@ -14,7 +14,8 @@ pub const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
 /// The topic in which `logbus failover` keeps its fences.
 pub const FENCE_TOPIC: &str = "__logbus_failover";
 /// Topics that hold the state of one cluster, and that clients can write to.
-const SERVICE_TOPICS: [&str; 4] = [SCHEMAS_TOPIC, REMOTE_LOG_METADATA_TOPIC, FENCE_TOPIC, DECLARATIONS_TOPIC];
+const SERVICE_TOPICS: [&str; 5] =
+    [SCHEMAS_TOPIC, REMOTE_LOG_METADATA_TOPIC, FENCE_TOPIC, DECLARATIONS_TOPIC, PROGRESS_TOPIC];
 
 /// Returns whether `text` is a pattern and not a plain name.
 pub fn is_pattern(text: &str) -> bool {

@@ -22,13 +22,13 @@ mod restore;
 mod session;
 mod snapshot;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod transactions;
 mod writer;
 
 use std::io;
 
-pub use create::{CreateOptions, CreateReport, Target, TopicReport, create_at};
+pub use create::{CreateOptions, CreateReport, FailedWrite, Target, TopicReport, create_at};
 pub use manifest::{Manifest, Partition, Run, Topic};
 pub use place::Location;
 pub use progress::TopicStatus;

@@ -16,7 +16,7 @@ mod reader;
 
 pub use self::extents::{Extent, Extents, TRANSACTION_WAIT};
 pub use self::held::hides_committed_records;
-pub(crate) use self::held::{HeldSince, held_since};
+pub(crate) use self::held::hiding_since_ms;
 pub use self::leaders::Leaders;
 pub(crate) use self::leaders::Lookup;
 pub use self::omission::{OffsetCount, Omission, Outage};

@@ -2,16 +2,20 @@
 //!
 //! - `preflight` compares the configs of a topic and its destination, and `schemas` takes schemas along.
 //!   Without a registry, `framing_sample` notices that they stay behind.
-//! - `retention` counts the records that the destination would delete at once.
+//! - `retention` counts the records that the destination would delete at once, and `cleaned` notices tombstones
+//!   that the source may have removed before they were read.
 //! - `hidden` says whether ACLs may hide some of the selected topics or groups.
 //! - `position` says where a transfer is in a log, in a way that notices when the log has changed under it.
+//! - `lasting` keeps such progress beyond the life of its group.
 //! - `reader` fetches from such positions, and `writer` appends the batches in order.
 //! - `offset_map` knows the new offset of each record, and `fingerprint` recognizes a record without it.
 
+pub(crate) mod cleaned;
 mod fingerprint;
 mod framing_sample;
 pub mod hidden;
 pub mod keyed_topic;
+pub mod lasting;
 mod offset_map;
 mod position;
 pub mod preflight;
@@ -29,7 +33,7 @@ pub use self::reader::SourceReader;
 pub use self::retention::Expiry;
 pub(crate) use self::retention::SizeExpiry;
 pub use self::schemas::{IdConflict, SchemaTransfer, without_schema_ids};
-pub(crate) use self::schemas::{is_subject_of, schema_ids};
+pub(crate) use self::schemas::{is_subject_of, looks_framed, schema_ids};
 pub(crate) use self::writer::{Ack, ProducerState, QueueId, Writer, WriterOptions};
 
 use logbus_client::ClientError;

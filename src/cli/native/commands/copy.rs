@@ -25,10 +25,12 @@ pub(crate) use self::recover::RecoverArgs;
 pub(crate) use self::redrive::RedriveArgs;
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
-use crate::interrupt::stop_on_interrupt;
-use crate::{display, note};
-use logbus_mirror::{Plan, copy_once};
+use crate::display;
+use logbus_cli_common::interrupt::Interrupt;
+use logbus_mirror::{Plan, Preflight, copy_once};
+use logbus_ops::OpsError;
 use logbus_transfer::copy::{Job, Partitioning, Resume, Route, Until};
+use logbus_transfer::transfer::TransferError;
 
 /// Copy records to another topic or cluster
 #[derive(Debug, clap::Args)]
@@ -44,7 +46,7 @@ Examples:
   logbus copy '*' '*' --to-profile backup --translate-offsets --follow --mirror-maker
 
 With --state or --group, the same command resumes an interrupted copy, and
-sends no record twice.
+sends no record twice. Otherwise, a destination with records needs --append.
 
 With a pattern, --state names a directory, and --limit and the rates apply to
 each topic.")]
@@ -77,6 +79,12 @@ pub(crate) struct CopyArgs {
     /// With --follow, serve Prometheus metrics at this address
     #[arg(long, value_name = "HOST:PORT", requires = "follow", help_heading = TRANSFER)]
     metrics_listener: Option<String>,
+    /// Add to a destination that already has records, although there is no saved progress
+    #[arg(long)]
+    append: bool,
+    /// Copy even if the destination's retention or compaction will delete records that the source keeps
+    #[arg(long, help_heading = TRANSFER)]
+    allow_partial: bool,
     /// Continue, and report it, if either side has lost records since the last run
     #[arg(long, help_heading = TRANSFER)]
     accept_gaps: bool,
@@ -96,6 +104,26 @@ fn parse_interval(text: &str) -> Result<Duration, String> {
     let interval = display::parse_duration(text)?;
     let is_valid = (Duration::from_millis(100)..=Duration::from_secs(86_400)).contains(&interval);
     if is_valid { Ok(interval) } else { Err("expected a time from 100ms to 1d".to_owned()) }
+}
+
+/// Runs the preflight of a plan, and prints its warnings.
+async fn preflight(plan: &Plan, interrupt: &Interrupt) -> Result<Preflight, CliError> {
+    let preflight = tokio::select! {
+        preflight = plan.preflight() => preflight.map_err(refusal)?,
+        _ = interrupt.wait() => {
+            return Err(CliError::failed("interrupted before any record was copied").with_exit(Exit::Partly));
+        }
+    };
+    crate::follow_up::warn_for_destination(&preflight.warnings);
+    Ok(preflight)
+}
+
+/// Converts an error whose details may have commands for the destination.
+fn refusal(mut error: TransferError) -> CliError {
+    if let TransferError::Ops(OpsError::Blocked { details, .. }) = &mut error {
+        *details = crate::follow_up::for_destination(details);
+    }
+    error.into()
 }
 
 impl CopyArgs {
@@ -120,19 +148,19 @@ impl CopyArgs {
             note!("note: the copy would also commit the translated offsets of the groups that match {groups}");
         }
         let _lock = self.common.lock(plan.has_pattern())?;
+        let interrupt = Interrupt::listen()?;
         let (preflight, finished) = block_on(async {
             let listener = metrics::bind(self.metrics_listener.as_deref()).await?;
-            let preflight = plan.preflight().await?;
-            note::warn(&crate::follow_up::for_destination(&preflight.warnings));
+            let preflight = preflight(&plan, &interrupt).await?;
             if !preflight.failed_over.is_empty() {
                 note!("note: this source has failed over, so the copy does what `logbus recover --execute` does");
             }
             let finished = if self.follow {
-                standby::run(&plan, &preflight, self.sync_interval(), listener).await
+                standby::run(&plan, &preflight, self.sync_interval(), listener, &interrupt).await
             } else {
                 let bar = Bar::new();
                 let finished =
-                    copy_once(&plan, &preflight, &stop_on_interrupt(), &mut |progress| bar.show(&progress)).await;
+                    copy_once(&plan, &preflight, interrupt.flag(), &mut |progress| bar.show(&progress)).await;
                 bar.finish();
                 finished?
             };
@@ -150,6 +178,8 @@ impl CopyArgs {
         let resume = self.common.resume().unwrap_or(Resume::No);
         let (job, mut options) = self.common.job(self.from.clone(), route, resume, self.verify)?;
         options.accepts_gaps = self.accept_gaps;
+        options.appends = self.append;
+        options.allows_partial = self.allow_partial;
         options.must_be_exact = self.translate_offsets.is_some();
         let template = Job {
             partitioning: if self.by_key { Partitioning::ByKey } else { Partitioning::Keep },

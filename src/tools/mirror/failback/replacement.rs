@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::Moved;
 use crate::{Result, blocked};
 use logbus_client::{Cluster, ErrorKind, LocalBoxFuture, Metadata, Topics};
-use logbus_model::plural;
+use logbus_model::{Warning, plural};
 use logbus_ops::Refusal;
 use logbus_ops::topics::{self, DescribedTopic, NewTopic};
 use logbus_transfer::transfer::preflight;
@@ -38,7 +38,7 @@ pub(super) async fn plan(cluster: &Cluster, topics: &[Moved]) -> Result<Vec<Repl
 }
 
 /// Returns a warning if the topic's configs would not keep the records that its copy keeps.
-pub(super) fn config_difference(Moved { old, copy, .. }: &Moved) -> Option<String> {
+pub(super) fn config_difference(Moved { old, copy, .. }: &Moved) -> Option<Warning> {
     let in_active = preflight::to_keep_same_records(&preflight::effective(copy), &preflight::effective(old));
     if in_active.is_empty() {
         return None;
@@ -48,7 +48,8 @@ pub(super) fn config_difference(Moved { old, copy, .. }: &Moved) -> Option<Strin
         format!("{name}={} (the other cluster has {value})", old.config(name).unwrap_or_default())
     };
     let configs = Vec::from_iter(in_active.iter().map(describe)).join(" and ");
-    Some(format!("topic {} keeps {configs}; give both the value that you want before you copy it back", old.name))
+    let text = format!("topic {} keeps {configs}; give both the value that you want before you copy it back", old.name);
+    Some(Warning::observation(text))
 }
 
 impl Replacement {

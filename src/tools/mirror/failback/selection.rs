@@ -6,6 +6,7 @@ use super::Moved;
 use crate::notes::{self, Note};
 use crate::{Result, blocked, fence, listed};
 use logbus_client::{Cluster, glob_matches};
+use logbus_model::Warning;
 use logbus_ops::topics::{self, DescribedTopic};
 use logbus_transfer::copy;
 use logbus_transfer::transfer::TopicIdentity;
@@ -53,7 +54,7 @@ fn relation(old: &Noted<'_>, copy: &Noted<'_>) -> Relation {
 
 impl Selection {
     /// Returns the selected topics that have moved, and a warning if the patterns also match others.
-    pub(super) async fn find(&self, old: &Cluster, active: &Cluster) -> Result<(Vec<Moved>, Option<String>)> {
+    pub(super) async fn find(&self, old: &Cluster, active: &Cluster) -> Result<(Vec<Moved>, Option<Warning>)> {
         let (mut pairs, notes) = match &self.patterns {
             Some((from, to)) => {
                 (copy::match_topics(old, active, from, to).await?, notes::read_if_allowed(active).await?)
@@ -102,7 +103,7 @@ impl Selection {
             Some(Moved { old: old_topics.remove(&name)?, copy: active_topics.remove(&copy)?, copied_offsets })
         };
         let warning = (self.patterns.is_some() && !unrelated.is_empty())
-            .then(|| format!("left out {}, of which the other cluster has no copy", listed(&unrelated)));
+            .then(|| Warning::observation(format!("left out {}, of which the other cluster has no copy", listed(&unrelated))));
         Ok((moved.into_iter().filter_map(describe_pair).collect(), warning))
     }
 }

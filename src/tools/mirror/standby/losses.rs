@@ -31,7 +31,7 @@ pub(super) async fn run(standby: &Standby) -> Infallible {
             losses
                 .into_iter()
                 .filter(|loss| !before.contains(loss))
-                .for_each(|loss| standby.notify(Notice::Warning(loss)));
+                .for_each(|loss| standby.notify(Notice::Shortfall(loss)));
             pause = pause.max(started.elapsed() * PAUSE_FACTOR);
         }
         tokio::time::sleep(pause).await;

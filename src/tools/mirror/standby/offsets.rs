@@ -11,7 +11,7 @@ use super::{GroupCounts, Health, Notice, Standby};
 use crate::{Result, with_hint};
 use logbus_client::shortfall::Shortfall;
 use logbus_client::{At, CommittedOffset, Isolation, Metadata, OffsetAt, Topics};
-use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs};
+use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs, Warning};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset, TranslationState};
 use logbus_tasks::{JoinHandle, JoinSet};
 use logbus_transfer::copy::{Copied, rewind_truncated};
@@ -103,11 +103,11 @@ pub(super) async fn run(standby: &Rc<Standby>) -> Infallible {
 }
 
 impl Syncer<'_> {
-    /// Warns, unless the group is skipped for the same reason as last time.
-    fn skip(&mut self, group: &str, warning: String) {
-        let before = self.standby.status.lock().skipped_groups.insert(group.to_owned(), warning.clone());
-        if before.as_ref() != Some(&warning) {
-            self.standby.notify(Notice::Warning(warning));
+    /// Reports a group, unless it is skipped for the same reason as last time.
+    fn skip(&mut self, group: &str, message: String) {
+        let before = self.standby.status.lock().skipped_groups.insert(group.to_owned(), message.clone());
+        if before.as_ref() != Some(&message) {
+            self.standby.notify(Notice::Shortfall(message));
         }
     }
 
@@ -212,8 +212,8 @@ impl Syncer<'_> {
     fn note_deletions(&mut self, source: &SourceOffsets, destination: &SourceOffsets) {
         let gone = destination.groups.keys().filter(|group| source.is_gone(group, destination)).cloned().to_set();
         for group in gone.difference(&self.gone) {
-            let warning = format!("group {group} is gone from the source; its offsets stay in the destination");
-            self.standby.notify(Notice::Warning(warning));
+            let text = format!("group {group} is gone from the source; its offsets stay in the destination");
+            self.standby.notify(Notice::Warning(Warning::observation(text)));
         }
         self.gone = gone;
     }

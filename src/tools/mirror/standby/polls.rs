@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Notice, Standby, Topic};
 use logbus_client::{At, ClientError, Isolation, OffsetAt};
-use logbus_model::{TimestampMs, format};
+use logbus_model::{TimestampMs, Warning, format};
 use logbus_transfer::bounded::{Omission, Outage};
 
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
@@ -79,7 +79,7 @@ async fn poll(standby: &Standby, partitions: &[At]) -> Result<(), ClientError> {
             } else if held.1.take_if(|since| now - *since > HELD_WARNING_MS).is_some() {
                 let omissions =
                     Omission::held_back([(&(name.clone(), index), stable.offset..high_watermark)].into_iter());
-                omissions.iter().for_each(|omission| standby.notify(Notice::Warning(omission.to_string())));
+                omissions.iter().for_each(|held| standby.notify(Notice::Warning(Warning::retry(held.to_string()))));
             }
             if stable.offset != *end {
                 topic.must_revalidate |= stable.offset < *end;

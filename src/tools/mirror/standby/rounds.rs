@@ -9,7 +9,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 use super::polls::{after_silence, publish_lag};
 use super::{Health, Notice, Standby};
 use crate::{Result, with_hint};
-use logbus_model::CollectRows;
+use logbus_model::{CollectRows, Warning};
 use logbus_transfer::copy::{Copier, Flow, Job, Outcome};
 use logbus_transfer::transfer::TransferError;
 
@@ -49,10 +49,8 @@ pub(super) async fn run(standby: &Standby, job: Job, is_purged: bool) -> Result<
             Ok(flow @ (Flow::Stopped | Flow::LimitReached | Flow::CheckpointFull)) => break flow,
             Ok(flow) => {
                 if let Some(error) = failure.take() {
-                    standby.notify(Notice::Warning(format!(
-                        "the copy of {} continues after an error: {error}",
-                        task.name
-                    )));
+                    let text = format!("the copy of {} continues after an error: {error}", task.name);
+                    standby.notify(Notice::Warning(Warning::retry(text)));
                 }
                 task.set_health(Health::Running);
                 if flow == Flow::Paused { Some(Duration::ZERO) } else { None }
@@ -94,6 +92,10 @@ pub(super) async fn run(standby: &Standby, job: Job, is_purged: bool) -> Result<
             _ => {}
         }
     }
+    if task.is_open && !task.copier.is_flushed() && !is_deleted {
+        task.gaps.push(format!("the destination has not acknowledged the last records of {}", task.name));
+    }
+
     task.set_health(Health::Done);
     let mut outcome = Outcome::of(&mut task.copier, flow, started);
     outcome.remarks.gaps.extend(task.gaps);
@@ -141,10 +143,8 @@ impl Task<'_> {
     fn publish(&mut self) {
         let standby = self.standby;
         let remarks = self.copier.take_remarks();
-        let deleted = remarks.deleted.iter().map(ToString::to_string);
-        for warning in remarks.warnings.into_iter().chain(deleted).chain(remarks.gaps.clone()) {
-            standby.notify(Notice::Warning(warning));
-        }
+        remarks.all_warnings().for_each(|warning| standby.notify(Notice::Warning(warning)));
+        remarks.gaps.iter().for_each(|gap| standby.notify(Notice::Shortfall(gap.clone())));
         standby.report(&self.name, |status| status.gaps.extend_from_slice(&remarks.gaps));
         self.gaps.extend(remarks.gaps);
         if self.is_open && self.copier.is_flushed() {
@@ -191,7 +191,7 @@ impl Task<'_> {
         topic.health = health;
         // The failure of the only topic ends the standby, which then reports it.
         if has_others {
-            status.notices.push(Notice::Warning(format!("{} is not being copied: {}", self.name, with_hint(error))));
+            status.notices.push(Notice::Shortfall(format!("{} is not being copied: {}", self.name, with_hint(error))));
         }
     }
 }

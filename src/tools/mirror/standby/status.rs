@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_model::{format, plural};
-use logbus_transfer::copy::Counts;
+use logbus_transfer::copy::{Counts, Notice};
 
 /// The condition of a topic's copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,15 +46,6 @@ pub struct GroupCounts {
     pub synced: usize,
     /// Those that were left alone, or could not be translated.
     pub skipped: usize,
-}
-
-/// An event that is printed once.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Notice {
-    /// A change that the standby has made.
-    Info(String),
-    /// Something that needs attention.
-    Warning(String),
 }
 
 /// The state of a standby.
@@ -111,6 +103,22 @@ impl Status {
         }
         problems.extend(self.skipped_groups.values().chain(self.failed_subjects.values()).cloned());
         problems
+    }
+
+    /// Returns what the destination lacks when the standby stops, apart from what its tasks report. `has_task` says
+    /// whether a topic has one.
+    pub(super) fn shortfalls(&self, has_task: &dyn Fn(&str) -> bool) -> Vec<Shortfall> {
+        let unstarted = self.live_topics().filter(|(name, _)| !has_task(name)).filter_map(|(name, topic)| {
+            let (Health::Failed(cause) | Health::Waiting(cause)) = &topic.health else { return None };
+            Some(format!("{name} is not being copied: {cause}"))
+        });
+
+        let of = |part| move |fact: String| Shortfall::new(part, fact, "");
+        let topics = self.hidden.iter().cloned().chain(unstarted).map(of(Part::Topics));
+        let records = self.losses.iter().cloned().map(of(Part::Records));
+        let groups = self.skipped_groups.values().cloned().map(of(Part::Groups));
+        let schemas = self.failed_subjects.values().cloned().map(of(Part::Schemas));
+        topics.chain(records).chain(groups).chain(schemas).collect()
     }
 
     /// Returns one line about the progress.

@@ -23,12 +23,12 @@ pub(super) async fn run(standby: &Standby) -> Infallible {
             // The polls and the rounds report the outage of a cluster.
             Err(error) if error.is_retriable() && standby.status.lock().outage().is_some() => continue,
             Err(error) => {
-                let warning = format!("cannot follow the subjects: {}", with_hint(&error));
-                before.clone().into_iter().chain([(String::new(), warning)]).to_map()
+                let message = format!("cannot follow the subjects: {}", with_hint(&error));
+                before.clone().into_iter().chain([(String::new(), message)]).to_map()
             }
         };
         let new = failed.iter().filter(|(name, message)| before.get(*name) != Some(message));
-        new.for_each(|(_, message)| standby.notify(Notice::Warning(message.clone())));
+        new.for_each(|(_, message)| standby.notify(Notice::Shortfall(message.clone())));
         standby.status.lock().failed_subjects = failed;
     }
 }

@@ -13,7 +13,7 @@ use crate::plan::Stage;
 use crate::{Preflight, Result, with_hint};
 use logbus_client::shortfall::facts;
 use logbus_client::{Metadata, Topics};
-use logbus_model::{CollectRows as _, Uuid, format, plural};
+use logbus_model::{CollectRows as _, Uuid, Warning, format, plural};
 use logbus_transfer::copy::{self, TopicPair};
 use logbus_transfer::transfer::TransferError;
 
@@ -28,20 +28,21 @@ struct Follower<'a> {
     /// The topics as they were last prepared.
     pairs: BTreeMap<String, TopicPair>,
     shapes: HashMap<String, [Shape; 2]>,
-    /// The warnings that were shown.
-    warned: BTreeSet<String>,
+    /// The notices that were shown.
+    shown: BTreeSet<Notice>,
 }
 
 pub(super) async fn run(standby: &Rc<Standby>, preflight: &Preflight) -> Infallible {
     let pairs = preflight.pairs.iter().map(|pair| (pair.from.clone(), pair.clone())).to_map();
-    let mut follower =
-        Follower { standby, pairs, shapes: HashMap::new(), warned: preflight.warnings.iter().cloned().to_set() };
+    let warnings = preflight.warnings.iter().cloned().map(Notice::Warning);
+    let shown = warnings.chain(facts(&preflight.hidden).into_iter().map(Notice::Shortfall)).to_set();
+    let mut follower = Follower { standby, pairs, shapes: HashMap::new(), shown };
     let mut pause = START_INTERVAL;
     loop {
         match follower.sync().await {
             // The polls and the rounds report outages.
             Err(error) if !error.is_retriable() => {
-                follower.warn(format!("cannot follow the topics: {}", with_hint(&error)))
+                follower.warn(Warning::retry(format!("cannot follow the topics: {}", with_hint(&error))))
             }
             _ => {}
         }
@@ -56,10 +57,14 @@ fn shape(metadata: &Metadata, name: &str) -> Shape {
 }
 
 impl Follower<'_> {
-    fn warn(&mut self, warning: String) {
-        if self.warned.insert(warning.clone()) {
-            self.standby.notify(Notice::Warning(warning));
+    fn notify_once(&mut self, notice: Notice) {
+        if self.shown.insert(notice.clone()) {
+            self.standby.notify(notice);
         }
+    }
+
+    fn warn(&mut self, warning: Warning) {
+        self.notify_once(Notice::Warning(warning));
     }
 
     async fn sync(&mut self) -> Result<()> {
@@ -78,7 +83,7 @@ impl Follower<'_> {
             return Ok(());
         }
         let hidden = facts(&plan.hidden().await?);
-        hidden.iter().for_each(|warning| self.warn(warning.clone()));
+        hidden.iter().for_each(|fact| self.notify_once(Notice::Shortfall(fact.clone())));
         standby.status.lock().hidden = hidden;
         let names = match plan.has_pattern() {
             true if source.topics.keys().any(|name| logbus_client::glob_matches(&plan.from, name)) => {
@@ -120,9 +125,9 @@ impl Follower<'_> {
         if let Err(error) = notes::write(&job.destination, &self.notes(origins)).await {
             let is_outage = error.is_retriable() && job.destination.metadata(Topics::None).await.is_err();
             if !is_outage {
-                self.warn(format!(
+                self.warn(Warning::retry(format!(
                     "neither a failover nor a copy in the opposite direction would notice this standby: {error}"
-                ));
+                )));
             }
         }
         Ok(())
@@ -147,7 +152,8 @@ impl Follower<'_> {
         for (name, topic) in &mut status.topics {
             let was_deleted = std::mem::replace(&mut topic.is_deleted, !existing.contains(name));
             if topic.is_deleted && !was_deleted {
-                status.notices.push(Notice::Warning(format!("topic {name} is gone from the source; its copy stays")));
+                let text = format!("topic {name} is gone from the source; its copy stays");
+                status.notices.push(Notice::Warning(Warning::observation(text)));
             }
         }
     }
@@ -160,8 +166,12 @@ impl Follower<'_> {
             self.standby.status.lock().topics.insert(name.to_owned(), TopicStatus { health, ..TopicStatus::default() });
         }
         if !error.is_retriable() {
-            let effect = if is_new { "is not being copied" } else { "has changed, but its copy cannot follow" };
-            self.warn(format!("{name} {effect}: {}", with_hint(error)));
+            let cause = with_hint(error);
+            self.notify_once(match is_new {
+                true => Notice::Shortfall(format!("{name} is not being copied: {cause}")),
+                // Its task fails if that keeps a record from being copied.
+                false => Notice::Warning(Warning::retry(format!("{name} has changed, but its copy cannot follow: {cause}"))),
+            });
         }
     }
 

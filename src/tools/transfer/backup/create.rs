@@ -13,15 +13,14 @@ use self::transfer::Transfer;
 use super::manifest::{Manifest, Run};
 use super::pace::Pace;
 use super::place::Location;
-use super::progress::tombstone_warning;
 use super::session::Session;
 use super::snapshot::Snapshot;
-use super::writer::Output;
+use super::writer::{Output, WriteError};
 use super::{BackupError, OnProgress};
 use crate::bounded::Omission;
 use logbus_client::shortfall::Shortfall;
 use logbus_client::{Cluster, LocalBoxFuture, Topics};
-use logbus_model::TimestampMs;
+use logbus_model::{TimestampMs, Warning};
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
@@ -57,12 +56,24 @@ pub struct CreateReport {
     /// Number of subjects in the backup, or `None` if it does not include schemas.
     pub subjects: Option<usize>,
     /// Things that the operator should know.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// Things that should be in the backup, but are not.
     #[serde(skip)]
     pub shortfalls: Vec<Shortfall>,
     /// Elapsed time, in milliseconds.
     pub took_ms: u64,
+    /// The write that has ended the run. The other fields are then empty.
+    #[serde(skip)]
+    pub failed_write: Option<FailedWrite>,
+}
+
+/// A write that has failed after a run began to change its target.
+#[derive(Clone, Debug)]
+pub struct FailedWrite {
+    /// The cause.
+    pub error: OpsError,
+    /// The number of this run's records that the stream has got, or that the backup keeps.
+    pub records: i64,
 }
 
 /// The result of a run for one topic.
@@ -88,7 +99,7 @@ pub struct TopicReport {
 /// is counted in offsets. The thread blocks while the lock of a killed writer expires.
 ///
 /// # Errors
-/// Fails if the cluster, the registry or the destination fails. What was written until then is kept.
+/// Fails if the cluster or the registry does, or if the destination cannot be used. What was written until then is kept.
 pub fn create_at<'f>(
     cluster: &'f Cluster,
     target: Target,
@@ -123,7 +134,7 @@ async fn run(
     let (output, mut manifest) = open(target, metadata.cluster_id.clone(), stop)?;
     let run = Run { started_ms: TimestampMs::now().0, all_topics: options.topics.is_everything(), ..Run::default() };
     manifest.store_progress();
-    let snapshot = Snapshot::take(cluster, &metadata, options, (&names, groups), run.started_ms, &mut manifest).await?;
+    let snapshot = Snapshot::take(cluster, &metadata, options, (&names, groups), run.started_ms, &mut manifest, stop).await?;
     manifest.runs.push(run);
     manifest.shortfalls.extend_from_slice(&snapshot.shortfalls);
     let mut transfer = Transfer::start(output, manifest, snapshot, names);
@@ -135,7 +146,13 @@ async fn run(
         run.finished_ms = snapshot.unreachable.is_empty().then(|| TimestampMs::now().0);
     }
     // Save the progress even if the cluster has failed.
-    writer.finish(&manifest).await?;
+    match writer.finish(&manifest).await {
+        Ok(()) => {}
+        Err(WriteError { error, records: Some(records) }) => {
+            return Ok(CreateReport { failed_write: Some(FailedWrite { error, records }), ..CreateReport::default() });
+        }
+        Err(WriteError { error, records: None }) => return Err(error.into()),
+    }
     reached_end?;
     Ok(report(&manifest, snapshot, topics, started.elapsed()))
 }
@@ -160,13 +177,10 @@ fn report(
     added: BTreeMap<String, TopicReport>,
     took: Duration,
 ) -> CreateReport {
-    let Snapshot { mut warnings, shortfalls, late, .. } = snapshot;
-    let is_marked =
-        |name: &str| manifest.topics.get(name).and_then(|t| t.progress).is_some_and(|p| p.may_lack_tombstones);
-    let names = added.keys().map(String::as_str);
-    warnings
-        .extend(tombstone_warning(&names.filter(|name| late.contains(*name) || is_marked(name)).collect::<Vec<_>>()));
-    warnings.extend(manifest.unfinished(&|name| !added.contains_key(name)));
+    let Snapshot { mut warnings, mut shortfalls, held_back, .. } = snapshot;
+    shortfalls.extend(manifest.lacking_tombstones(&|name, _| added.contains_key(name)));
+    warnings.extend(manifest.unfinished(&|name| !added.contains_key(name)).into_iter().map(Warning::observation));
+
     let mut topics = Vec::new();
     for (name, added) in added {
         let Some(stored) = manifest.topics.get(&name) else { continue };
@@ -179,7 +193,7 @@ fn report(
         });
     }
     CreateReport {
-        complete: manifest.has_last_run_finished(),
+        complete: manifest.has_last_run_finished() && held_back.is_empty(),
         incremental: manifest.runs.len() > 1,
         topics,
         acls: manifest.acl_count(),
@@ -187,5 +201,6 @@ fn report(
         warnings,
         shortfalls,
         took_ms: u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
+        failed_write: None,
     }
 }

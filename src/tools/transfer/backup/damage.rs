@@ -11,7 +11,7 @@ use super::manifest::{FileEntry, Topic};
 use super::reader::DataReader;
 use super::{Backup, MAX_LISTED, OnProgress, name_topics};
 use logbus_client::At;
-use logbus_model::CollectRows as _;
+use logbus_model::{CollectRows as _, Warning};
 use logbus_ops::{OpsError, Result};
 
 /// The end of a gap that includes the rest of its file.
@@ -49,8 +49,8 @@ impl Damage {
     }
 
     /// Returns the warning for a restore that needs none of the damaged records.
-    pub(super) fn warning(&self) -> Option<String> {
-        Some(format!("{}; the selected topics are intact", self.gaps.first()?.error))
+    pub(super) fn warning(&self) -> Option<Warning> {
+        Some(Warning::observation(format!("{}; the selected topics are intact", self.gaps.first()?.error)))
     }
 }
 

@@ -88,6 +88,9 @@ pub struct Topic {
     /// The name that the topic had in the cluster, if another log has replaced it there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) replaced: Option<String>,
+    /// Whether that is a newer backup of the same compacted log. A restore then takes this one only by name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub superseded: bool,
 }
 
 /// The part of a partition that is in the backup.
@@ -111,6 +114,9 @@ pub struct Partition {
     /// The end of the last batch that was read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) position: Option<Position>,
+    /// Whether the cluster had deleted all of these records at the last run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) deleted_in_source: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -205,7 +211,8 @@ impl Manifest {
             Shortfall::new(Part::Records, fact, hint).in_topic(name)
         };
         let holes = self.topics.iter().filter(|(_, topic)| topic.missed_offsets() > 0).map(hole);
-        self.shortfalls.iter().cloned().chain(holes).collect()
+        let tombstones = self.lacking_tombstones(&|_, topic| topic.replaced.is_none());
+        self.shortfalls.iter().cloned().chain(holes).chain(tombstones).collect()
     }
 
     /// Returns whether the last run has reached the end of every partition that it selected.
@@ -241,6 +248,16 @@ impl Manifest {
             file.renamed.entry(name.to_owned()).or_insert_with(|| new.clone());
         }
         new
+    }
+
+    /// Like [`Manifest::replace`], for a compacted topic whose log is read again from its start.
+    pub(super) fn supersede(&mut self, name: &str, in_cluster: &[String]) -> String {
+        if let Some(topic) = self.topics.get_mut(name) {
+            topic.superseded = true;
+            // No run will continue it, and it must not keep the backup unfinished.
+            topic.progress.iter_mut().for_each(|progress| progress.finish(progress.complete_as_of_ms));
+        }
+        self.replace(name, in_cluster)
     }
 
     /// Returns the data files in order, with their names.

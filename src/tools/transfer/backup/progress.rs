@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::manifest::{Manifest, Run, Topic};
 use super::name_topics;
-use crate::transfer::preflight::may_have_removed_tombstones;
-use logbus_model::format;
+use logbus_client::shortfall::{Part, Shortfall};
+use logbus_model::{Warning, format};
 use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC};
 
 /// The result of the last run that selected a topic.
@@ -28,11 +28,12 @@ pub(super) struct Progress {
     state: State,
     /// The start of the first run that selected the topic.
     pub(super) first_run_ms: i64,
-    /// The start of the last run that reached the end of all its partitions.
+    /// The start of the last run that reached the end of all its partitions, or the earlier time from which a
+    /// transaction hid records from it.
     pub(super) complete_as_of_ms: Option<i64>,
     /// Whether the times are only lower bounds, because the runs did not record their topics.
     pub(super) is_estimate: bool,
-    /// Whether the cleaner had time to remove tombstones before they were read. No later run can bring them back.
+    /// Whether the cleaner had time to remove tombstones before they were read. The next run starts the topic over.
     pub(super) may_lack_tombstones: bool,
 }
 
@@ -49,9 +50,9 @@ impl Progress {
         Progress { state: State::Unfinished, ..earlier.unwrap_or(new) }
     }
 
-    /// Records that the run with this start time has reached the end of the topic.
-    pub(super) const fn finish(&mut self, started_ms: i64) {
-        (self.state, self.complete_as_of_ms, self.is_estimate) = (State::Finished, Some(started_ms), false);
+    /// Records that a run has read all that it can, which is what the topic had at `as_of_ms`.
+    pub(super) const fn finish(&mut self, as_of_ms: Option<i64>) {
+        (self.state, self.complete_as_of_ms, self.is_estimate) = (State::Finished, as_of_ms, false);
     }
 
     /// Records that the cluster no longer has the topic, so that no run can finish it. Like any deleted topic, it is then
@@ -77,7 +78,7 @@ pub struct TopicStatus {
     pub complete_as_of_ms: Option<i64>,
     /// Whether the topic is complete, but not known to be so as of the backup's last run.
     pub stale: bool,
-    /// Whether a restore may bring back keys that were deleted before the backup's last run.
+    /// Whether a restore may bring back keys that were deleted before that time.
     pub may_lack_tombstones: bool,
 }
 
@@ -119,16 +120,14 @@ impl Manifest {
     /// Returns the verdict on one of [`Manifest::topics`].
     pub fn status(&self, name: &str, topic: &Topic) -> TopicStatus {
         let progress = self.progress(name, topic);
-        let complete = progress.state == State::Finished;
+        let lacks_records = |each: &Shortfall| each.part == Part::Records && each.topics.iter().any(|each| each == name);
+        let complete = progress.state == State::Finished && !self.shortfalls.iter().any(lacks_records);
         let behind_ms = self.behind_ms(&progress);
-        let is_too_old = !progress.is_estimate
-            && behind_ms > 0
-            && may_have_removed_tombstones(&topic.source_configs().effective(), behind_ms);
         TopicStatus {
             complete,
             complete_as_of_ms: progress.complete_as_of_ms,
             stale: complete && (behind_ms != 0 || progress.is_estimate),
-            may_lack_tombstones: progress.may_lack_tombstones || is_too_old,
+            may_lack_tombstones: progress.may_lack_tombstones,
         }
     }
 
@@ -154,17 +153,14 @@ impl Manifest {
         unfinished.into_iter().chain(unknown).collect()
     }
 
-    /// Describes the selected topics that are stale, that may lack tombstones, or that have replaced another.
-    pub fn warnings(&self, is_selected: &dyn Fn(&str) -> bool) -> Vec<String> {
-        let (mut stale, mut compacted) = (BTreeMap::<(i64, bool), Vec<&str>>::new(), Vec::new());
+    /// Describes the selected topics that are stale, or that have replaced another.
+    pub fn warnings(&self, is_selected: &dyn Fn(&str) -> bool) -> Vec<Warning> {
+        let mut stale = BTreeMap::<(i64, bool), Vec<&str>>::new();
         for (name, topic) in self.topics.iter().filter(|(name, _)| is_selected(name)) {
             let status = self.status(name, topic);
             let progress = self.progress(name, topic);
-            if status.stale {
+            if status.stale && !topic.superseded {
                 stale.entry((self.behind_ms(&progress), progress.is_estimate)).or_default().push(name);
-            }
-            if status.may_lack_tombstones {
-                compacted.push(name.as_str());
             }
         }
         let describe = |((behind_ms, is_estimate), names): ((i64, bool), Vec<&str>)| {
@@ -176,25 +172,28 @@ impl Manifest {
                 false => format!("the backup of {topics} is stale: it is {age} older than the last run"),
             }
         };
-        let replaced = self.topics.iter().filter(|(name, _)| !is_selected(name)).filter_map(|(name, topic)| {
+        let replaced = self.topics.iter().filter(|(name, topic)| !is_selected(name) && !topic.superseded).filter_map(|(name, topic)| {
             let current = topic.replaced.as_ref().filter(|current| is_selected(current))?;
             Some(format!(
                 "topic {current} was recreated or truncated, and the backup has its earlier records in {name}"
             ))
         });
-        stale.into_iter().rev().map(describe).chain(tombstone_warning(&compacted)).chain(replaced).collect()
+        stale.into_iter().rev().map(describe).chain(replaced).map(Warning::observation).collect()
     }
-}
 
-/// Returns the warning for topics that may lack tombstones, if there are any.
-pub(super) fn tombstone_warning(topics: &[&str]) -> Option<String> {
-    (!topics.is_empty()).then(|| {
-        format!(
-            "the backup of {} fell behind by more than delete.retention.ms, so a restore may bring back deleted keys; \
-             a backup in a new directory avoids that",
-            name_topics(topics)
-        )
-    })
+    /// Returns the shortfall of the selected topics that may lack tombstones, if there are any.
+    pub(super) fn lacking_tombstones(&self, is_selected: &dyn Fn(&str, &Topic) -> bool) -> Option<Shortfall> {
+        let is_marked = |topic: &Topic| topic.progress.is_some_and(|progress| progress.may_lack_tombstones);
+        let marked = self.topics.iter().filter(|(name, topic)| is_marked(topic) && is_selected(name, topic));
+        let names = Vec::from_iter(marked.map(|(name, _)| name.clone()));
+
+        let fact = format!(
+            "the backup of {} fell behind by more than delete.retention.ms, so a restore may bring back deleted keys",
+            name_topics(&names)
+        );
+        let hint = "run `logbus backup create` again, which starts such a topic over";
+        (!names.is_empty()).then(|| Shortfall::new(Part::Records, fact, hint).in_topics(&names))
+    }
 }
 
 #[cfg(test)]
@@ -215,6 +214,25 @@ mod tests {
             topics: topics.iter().map(|&name| (name.to_owned(), Topic::default())).collect(),
             ..Manifest::default()
         }
+    }
+
+    #[test]
+    fn a_stored_topic_that_may_lack_tombstones_is_incomplete_until_it_is_superseded() {
+        let partition = r#"{"next_offset":2,"records":2,"bytes":9,"max_batch_bytes":9,"missed":[],"deleted_in_source":true}"#;
+        let progress = r#"{"state":"finished","first_run_ms":1,"complete_as_of_ms":10,"is_estimate":false,"may_lack_tombstones":true}"#;
+        let stored = |more: &str| {
+            let fields = r#""replication_factor":1,"configs":{},"groups":{}"#;
+            let json = format!(r#"{{{fields},"partitions":[{partition}],"progress":{progress}{more}}}"#);
+            serde_json::from_str::<Topic>(&json).unwrap()
+        };
+        let mut manifest = without_progress("A", &[]);
+        manifest.topics.insert("t".to_owned(), stored(""));
+        assert!(manifest.topics["t"].partitions[0].deleted_in_source);
+        assert!(manifest.lacking()[0].fact.contains("may bring back deleted keys"));
+
+        let earlier = manifest.supersede("t", &[]);
+        assert!(manifest.is_complete() && manifest.topics[&earlier].superseded);
+        assert!(stored(r#","replaced":"t","superseded":true"#).superseded);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use super::reader::DataReader;
 use super::session::Session;
 use super::{Backup, OnProgress};
 use logbus_client::At;
-use logbus_model::CollectRows as _;
+use logbus_model::{CollectRows as _, Warning};
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_ops::{OpsError, Result};
 
@@ -47,7 +47,7 @@ pub struct PruneReport {
     /// Number of data files that also have other records.
     pub rewritten_files: usize,
     /// Things that the operator should know.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 /// The plan or the result of [`prune`] for one topic.
@@ -213,7 +213,8 @@ fn report(manifest: &Manifest, cutoffs: BTreeMap<String, Cutoff>, steps: &[Step]
         (*records, *bytes) = (*records + expired.records, *bytes + expired.bytes);
     }
     let is_selected = |name: &str| cutoffs.contains_key(name);
-    let warnings = [manifest.unfinished(&is_selected), manifest.warnings(&is_selected)].concat();
+    let unfinished = manifest.unfinished(&is_selected).into_iter().map(Warning::observation);
+    let warnings = unfinished.chain(manifest.warnings(&is_selected)).collect();
     let topics = cutoffs.into_iter().map(|(topic, Cutoff { before_ms, kept_by })| {
         let (records, bytes) = totals.get(topic.as_str()).copied().unwrap_or_default();
         let remaining_records = manifest.topics[&topic].records() - records;

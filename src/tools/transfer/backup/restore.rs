@@ -29,18 +29,17 @@ use super::pace::Pace;
 use super::{Backup, BackupError, MAX_LISTED, OnProgress};
 use crate::copy::offset_metadata;
 use crate::fetch::batch_error;
+use crate::transfer::preflight::Risk;
 use crate::transfer::schema_ids;
-use logbus_client::shortfall::{Part, Shortfall, facts};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{Cluster, LocalBoxFuture};
-use logbus_model::{CollectRows as _, SuggestedCommand};
+use logbus_model::{CollectRows as _, SuggestedCommand, Warning};
 use logbus_ops::acls::Acl;
 use logbus_ops::groups::translated::{GroupTranslation, PositionKind, TranslatedOffset};
 use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelection, rename_all};
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
 use logbus_registry::backup::Import;
-
-const UNLIMITED_RETENTION: &str = "retention.ms=-1";
 
 /// Options for a restore.
 #[derive(Default)]
@@ -63,7 +62,7 @@ pub struct RestoreOptions {
     pub schemas: bool,
     /// The Schema Registry to restore them to.
     pub registry: Option<RegistryClient>,
-    /// Whether to accept topics whose backup did not finish, or lacks records.
+    /// Whether to accept topics whose backup did not finish or lacks records, or that will delete restored records.
     pub allow_incomplete: bool,
     /// Maximum bytes per second.
     pub bytes_per_second: Option<u64>,
@@ -90,7 +89,7 @@ pub struct RestoreReport {
     /// Number of schema versions that the registry lacks.
     pub schema_versions: usize,
     /// Things that the operator should know.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// Each change to the Schema Registry.
     pub registry_changes: Vec<String>,
     /// What the restored topics lack.
@@ -162,6 +161,7 @@ impl<'a> Restore<'a> {
             let manifest = backup.manifest();
             let names: Vec<&str> = manifest.topics.keys().map(String::as_str).collect();
             let mut selected = options.topics.select(&names, "the backup", "`logbus backup list` shows its topics")?;
+            selected.retain(|name| !manifest.topics[name].superseded || options.topics.include.contains(name));
 
             let mut report = RestoreReport::default();
             report.warnings.extend(guard_remote_log_metadata(&mut selected, options));
@@ -185,7 +185,7 @@ impl<'a> Restore<'a> {
             report.warnings.extend(damage.warning());
             let missing = lacking::missing_records(manifest, &topics, options.before_ms);
             if options.allow_incomplete {
-                report.warnings.extend(facts(&missing));
+                report.warnings.extend(missing.into_iter().map(|allowed| Warning::effect(allowed.fact)));
             } else {
                 report.shortfalls.extend(missing);
             }
@@ -225,32 +225,43 @@ impl<'a> Restore<'a> {
         &self.report
     }
 
-    /// Refuses a restore of which retention would leave nothing. `command` repeats the restore.
+    /// Refuses a restore whose records a topic would delete. `command` repeats the restore without the configs that it is
+    /// given.
     ///
     /// # Errors
-    /// Fails if there are records to write, and all have expired. If some remain, a recovery must not be blocked.
-    pub fn check_retention(&self, mut command: SuggestedCommand) -> Result<()> {
-        let has_work = self.report.topics.iter().any(|topic| topic.records > 0);
-        let mut surveys = self.topics.values().flat_map(|topic| &topic.partitions).map(|partition| &partition.survey);
-        let keeps_some = surveys.any(|survey| survey.too_old.records() < survey.records.unsigned_abs());
-        if !has_work || keeps_some || self.options.allow_incomplete {
+    /// Fails if a topic would delete records that its source keeps, or all of its records.
+    pub fn check_retention(&self, command: &dyn Fn(&[&str]) -> SuggestedCommand) -> Result<()> {
+        if self.options.allow_incomplete {
             return Ok(());
         }
 
-        let expiring = || self.topics.values().filter(|topic| topic.too_old().records() > 0);
+        // An idle topic whose old records only the backup still has must not block the recovery of the others.
+        let is_recovery = self.options.before_ms.is_none() && self.topics.values().any(TargetTopic::keeps_some);
+        let mut facts = Vec::new();
         let mut steps = String::new();
-        for topic in expiring().filter(|topic| !topic.takes_configs()) {
-            let keep = SuggestedCommand::new("configs set").option("--topic", &topic.name).arg(UNLIMITED_RETENTION);
-            steps.push_str(&format!("`{keep}`, then "));
+        let mut configs = BTreeMap::new();
+        for (from, topic) in &self.topics {
+            for Risk { fact, remedy: (name, value), .. } in topic.losses(&self.backup.manifest().topics[from], is_recovery) {
+                facts.push(fact);
+                if topic.takes_configs() {
+                    configs.insert(name, value);
+                } else {
+                    let set = SuggestedCommand::new("configs set").option("--topic", &topic.name);
+                    steps.push_str(&format!("`{}`, then ", set.arg(format!("{name}={value}"))));
+                }
+            }
         }
-        if expiring().any(TargetTopic::takes_configs) {
-            command = command.option("--config", UNLIMITED_RETENTION);
+        if facts.is_empty() {
+            return Ok(());
         }
 
+        let command = command(&Vec::from_iter(configs.keys().copied()));
+        let command = configs.iter().fold(command, |command, (name, value)| command.option("--config", format!("{name}={value}")));
+        facts.truncate(MAX_LISTED);
         Err(OpsError::Blocked {
-            message: "nothing was restored, because retention would delete every record".to_owned(),
-            details: expiring().filter_map(|topic| topic.too_old().fact(&topic.name)).take(MAX_LISTED).collect(),
-            hint: format!("to keep the records, run {steps}`{command}`"),
+            message: "nothing was restored, because the cluster would delete restored records".to_owned(),
+            details: facts,
+            hint: format!("to keep the records, run {steps}`{command}`; --allow-incomplete accepts the loss"),
         })
     }
 
@@ -335,7 +346,7 @@ fn missing_results(
 }
 
 /// Refuses unfinished topics unless they are allowed, and returns the warnings about the selected ones.
-fn check_progress(manifest: &Manifest, selected: &[String], options: &RestoreOptions) -> Result<Vec<String>> {
+fn check_progress(manifest: &Manifest, selected: &[String], options: &RestoreOptions) -> Result<Vec<Warning>> {
     let selected: BTreeSet<&str> = selected.iter().map(String::as_str).to_set();
     let is_selected = |name: &str| selected.contains(name);
     let unfinished = manifest.unfinished(&is_selected);
@@ -347,12 +358,12 @@ fn check_progress(manifest: &Manifest, selected: &[String], options: &RestoreOpt
                    --allow-incomplete to restore what the backup has"
                 .to_owned(),
         }),
-        _ => Ok([unfinished, manifest.warnings(&is_selected)].concat()),
+        _ => Ok(unfinished.iter().map(Warning::effect).chain(manifest.warnings(&is_selected)).collect()),
     }
 }
 
 /// Leaves out the metadata of tiered storage unless it is selected by name, and returns a warning if the backup has it.
-fn guard_remote_log_metadata(selected: &mut Vec<String>, options: &RestoreOptions) -> Option<String> {
+fn guard_remote_log_metadata(selected: &mut Vec<String>, options: &RestoreOptions) -> Option<Warning> {
     const DANGER: &str = "a cluster that reads it would delete the source's remote segments";
     let topic = REMOTE_LOG_METADATA_TOPIC;
     let index = selected.iter().position(|name| name == topic)?;
@@ -360,10 +371,10 @@ fn guard_remote_log_metadata(selected: &mut Vec<String>, options: &RestoreOption
         return None;
     }
     if options.topics.include.iter().any(|name| name == topic) {
-        return Some(format!("{topic} is restored under its own name: {DANGER}"));
+        return Some(Warning::effect(format!("{topic} is restored under its own name: {DANGER}")));
     }
     selected.remove(index);
-    Some(format!("{topic} is left out, because {DANGER}; restore it with --rename to inspect it"))
+    Some(Warning::observation(format!("{topic} is left out, because {DANGER}; restore it with --rename to inspect it")))
 }
 
 /// Reads the whole backup, which verifies it, and passes each batch to the survey of its partition. Returns the

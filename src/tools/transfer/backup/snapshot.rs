@@ -7,19 +7,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::atomic::AtomicBool;
 
 use super::BackupError;
 use super::create::CreateOptions;
-use super::manifest::{Manifest, Partition, StoredOffset};
+use super::manifest::{Manifest, Partition, StoredOffset, Topic};
 use super::missing_schemas::MissingSchemas;
 use super::progress::Progress;
-use super::transactions;
-use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT, hides_committed_records};
+use super::transactions::{self, Hidden};
+use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::transfer::preflight::{self, SourceConfigs};
-use crate::transfer::{Position, describe_truncations, find_truncations, hidden};
+use crate::transfer::{Position, cleaned, describe_truncations, find_truncations, hidden};
 use logbus_client::shortfall::{Part, Partial, Shortfall, facts};
 use logbus_client::{At, Cluster, Isolation, Metadata, glob_matches};
-use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Warning};
 use logbus_ops::acls::{self, Filter};
 use logbus_ops::cluster::Side;
 use logbus_ops::groups::translated::{PositionKind, SourceOffsets};
@@ -39,16 +40,39 @@ pub(super) struct Snapshot {
     pub(super) new_partitions: BTreeSet<At>,
     /// The topics with committed records that the run cannot reach, so that it cannot finish them.
     pub(super) unreachable: BTreeSet<String>,
-    /// For each compacted topic, the time after which the cleaner may have removed a tombstone that is not saved yet.
-    pub(super) tombstone_deadlines: BTreeMap<String, i64>,
-    /// The topics that were past that time when the run began.
-    pub(super) late: BTreeSet<String>,
+    /// The compacted topics.
+    pub(super) compacted: BTreeMap<String, Compacted>,
+    /// For each topic in which a transaction hides committed records, the time before the first one, if it is known.
+    pub(super) held_back: BTreeMap<String, Option<i64>>,
     /// The number of offsets in each partition that were deleted between their backup's end and this run.
     pub(super) deleted: BTreeMap<At, u64>,
     pub(super) missing_schemas: MissingSchemas,
-    pub(super) warnings: Vec<String>,
+    pub(super) warnings: Vec<Warning>,
     /// What the run cannot save. Earlier runs' versions of it stay in the backup.
     pub(super) shortfalls: Vec<Shortfall>,
+}
+
+/// The times that decide whether a run can still read every tombstone of a topic.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Compacted {
+    /// Its `delete.retention.ms`.
+    kept_ms: i64,
+    /// The time after which the backup may lack its records.
+    behind_since_ms: i64,
+}
+
+impl Compacted {
+    fn of(topic: &DescribedTopic, progress: &Progress) -> Option<Compacted> {
+        let kept_ms = preflight::tombstone_retention_ms(&preflight::effective(topic))?;
+        Some(Compacted { kept_ms, behind_since_ms: progress.behind_since_ms() })
+    }
+
+    /// Returns whether the cleaner may have removed a tombstone from these offsets. A principal that cannot read them
+    /// could not start over either.
+    pub(super) async fn may_lack_tombstones(self, cluster: &Cluster, at: &At, offsets: Range<i64>) -> bool {
+        TimestampMs::now().0.saturating_sub(self.behind_since_ms) > self.kept_ms
+            && cleaned::may_lack_tombstones(cluster, at, offsets, self.kept_ms).await == Some(true)
+    }
 }
 
 impl Snapshot {
@@ -61,6 +85,7 @@ impl Snapshot {
         (names, groups): (&[String], &[String]),
         started_ms: i64,
         manifest: &mut Manifest,
+        stop: &AtomicBool,
     ) -> Result<Snapshot, BackupError> {
         let mut snapshot = Snapshot::default();
         let everything = ["*".to_owned()];
@@ -71,14 +96,28 @@ impl Snapshot {
             described.push(topic.map_err(|refusal| refusal.about(format!("cannot describe topic {name}")))?);
         }
         let offsets = snapshot.read_groups(cluster, names, groups, manifest).await?;
-        let extents = read_extents(cluster, &described).await?;
+        let mut extents = read_extents(cluster, &described).await?;
+        snapshot.add_hidden(&transactions::wait(cluster, &mut extents, stop).await);
+        snapshot.add_unreachable(&extents);
+
         for (name, cause) in find_replaced(cluster, &described, &extents, manifest).await? {
             let earlier = manifest.replace(&name, names);
-            snapshot.warnings.push(format!(
+            snapshot.warnings.push(Warning::observation(format!(
                 "{cause} after the last run, so its backup starts over; {earlier} keeps the earlier one"
-            ));
+            )));
         }
-        snapshot.check_extents(cluster, &extents, manifest).await;
+        for topic in &described {
+            let name = &topic.name;
+            let Some(stored) = manifest.topics.get(name) else { continue };
+            if may_lack_tombstones(cluster, topic, stored, &extents).await {
+                let earlier = manifest.supersede(name, names);
+                snapshot.warnings.push(Warning::observation(format!(
+                    "the cleaner may have removed tombstones of topic {name} before they were saved, so its backup \
+                     starts over; {earlier} keeps the earlier one"
+                )));
+            }
+        }
+
         for (name, topic) in &mut manifest.topics {
             let is_deleted = !hides_topics && matches_any(patterns, name) && !metadata.topics.contains_key(name);
             if is_deleted || topic.replaced.is_some() {
@@ -92,11 +131,13 @@ impl Snapshot {
             snapshot.add_acls(cluster, manifest).await?;
         }
         if let Some(registry) = &options.registry {
-            snapshot.add_schemas(registry, manifest).await?;
+            snapshot.add_schemas(registry, names, manifest).await?;
         }
         let has_registry = manifest.schemas.is_some() || metadata.topics.contains_key(SCHEMAS_TOPIC);
         if options.schemas && options.registry.is_none() && has_registry {
-            snapshot.warnings.push("schemas are not included: pass --schema-registry URL, or --no-schemas".to_owned());
+            // Records that need them are a shortfall.
+            let text = "schemas are not included: pass --schema-registry URL, or --no-schemas";
+            snapshot.warnings.push(Warning::observation(text));
             for name in names {
                 snapshot.shortfalls.extend(snapshot.missing_schemas.watch(name, &manifest.shortfalls));
             }
@@ -125,33 +166,29 @@ impl Snapshot {
         let saved = Vec::from_iter(current.filter(is_selected).cloned());
         let Some(shortfall) = hidden::topics(cluster, patterns, exclude, &saved).await? else { return Ok(false) };
         if hidden::is_limited(cluster).await? && !hidden::hides_a_topic(cluster, &saved).await? {
-            self.warnings.push("the backup has only the topics that this principal may describe".to_owned());
+            self.warnings.push(Warning::observation("the backup has only the topics that this principal may describe"));
             return Ok(false);
         }
         self.shortfalls.push(shortfall.in_topics(patterns));
         Ok(true)
     }
 
-    /// Reports the committed records that the run cannot reach. A transaction that hides only its own records leaves
-    /// nothing out, and one that is merely open now leaves the rest to the next run.
-    async fn check_extents(&mut self, cluster: &Cluster, extents: &Extents, manifest: &Manifest) {
-        let mut stuck = Vec::new();
-        let mut open = Vec::new();
-        for (at, offsets) in extents.held_back() {
-            if !hides_committed_records(cluster, at, &offsets).await {
-                continue;
-            }
-            if transactions::is_stuck(cluster, at, &offsets, manifest).await {
-                stuck.push((at, offsets));
-            } else {
-                open.push((at, offsets));
-            }
+    /// Reports the committed records behind open transactions. The run saves those before them.
+    fn add_hidden(&mut self, hidden: &[Hidden]) {
+        for Hidden { at, since_ms, .. } in hidden {
+            let before_ms = since_ms.filter(|ms| *ms > 0).map(|ms| ms - 1);
+            self.held_back.entry(at.0.clone()).and_modify(|known| *known = before_ms.min(*known)).or_insert(before_ms);
         }
-        for held in Omission::held_back(open.into_iter()) {
-            self.warnings.push(format!("{}, which a later run will back up; {}", held.fact(), held.hint()));
+
+        for held in Omission::held_back(hidden.iter().map(|each| (&each.at, each.offsets.clone()))) {
+            let hint = format!("{}; run the command again when it has ended, or let it wait with --timeout", held.hint());
+            self.shortfalls.push(Shortfall { hint, ..held.shortfall() });
         }
+    }
+
+    fn add_unreachable(&mut self, extents: &Extents) {
         let unknown = extents.iter().filter_map(|(at, found)| Some((at.clone(), found.err()?.into())));
-        for omission in [Omission::unreachable(unknown), Omission::held_back(stuck.into_iter())].concat() {
+        for omission in Omission::unreachable(unknown) {
             let shortfall = omission.shortfall();
             self.unreachable.extend(shortfall.topics.clone());
             self.shortfalls.push(shortfall);
@@ -163,7 +200,7 @@ impl Snapshot {
         let id = id_of(topic);
         let stored = manifest.topics.entry(name.clone()).or_default();
         let progress = Progress::begin(stored.progress, started_ms);
-        self.add_tombstone_deadline(topic, &progress, started_ms);
+        self.compacted.extend(Compacted::of(topic, &progress).map(|compacted| (name.clone(), compacted)));
         stored.progress = Some(progress);
         self.new_partitions.extend((stored.partitions.len()..topic.partitions.len()).map(|p| (name.clone(), p as i32)));
         stored.id = id;
@@ -180,18 +217,6 @@ impl Snapshot {
         }
     }
 
-    fn add_tombstone_deadline(&mut self, topic: &DescribedTopic, progress: &Progress, started_ms: i64) {
-        let configs = preflight::effective(topic);
-        let kept_ms = preflight::limit(&configs, "delete.retention.ms");
-        let Some(kept_ms) = kept_ms.filter(|_| preflight::has_policy(&configs, "compact")) else { return };
-        if started_ms.saturating_sub(progress.behind_since_ms()) > kept_ms {
-            self.late.insert(topic.name.clone());
-        }
-        // A missed deadline marks the topic for good, which a mere lower bound does not justify.
-        let since_ms = if progress.is_estimate { started_ms } else { progress.behind_since_ms() };
-        self.tombstone_deadlines.insert(topic.name.clone(), since_ms.saturating_add(kept_ms));
-    }
-
     async fn read_groups(
         &mut self,
         cluster: &Cluster,
@@ -204,7 +229,7 @@ impl Snapshot {
         }
         let mut offsets = SourceOffsets::read(cluster, &|group| matches_any(patterns, group)).await?;
         let rewound = crate::copy::rewind_truncated(cluster, &mut offsets, &|at| names.contains(&at.0)).await?;
-        self.warnings.extend(rewound.into_iter().map(|(group, reason)| format!("group {group}: {reason}")));
+        self.warnings.extend(rewound.into_iter().map(|(group, reason)| Warning::observation(format!("group {group}: {reason}"))));
         let hint =
             "the backup keeps the offsets of earlier runs; --group selects groups, and --no-groups leaves all out";
         let topics = names.iter().filter_map(|name| manifest.topics.get(name));
@@ -213,7 +238,7 @@ impl Snapshot {
         let unlisted = Vec::from_iter(saved.filter(is_unlisted).cloned());
         let mut hidden = hidden::groups(cluster, patterns, &unlisted).await?.map(|shortfall| shortfall.fact);
         if hidden.is_some() && hidden::is_limited(cluster).await? && !cluster.hides_a_group(&unlisted).await? {
-            self.warnings.push("the backup has only the groups that this principal may describe".to_owned());
+            self.warnings.push(Warning::observation("the backup has only the groups that this principal may describe"));
             hidden = None;
         }
         let unread = hidden.into_iter().chain(facts(&offsets.shortfalls));
@@ -258,6 +283,7 @@ impl Snapshot {
             if self.new_partitions.contains(at) {
                 stored.next_offset = start;
             }
+            stored.deleted_in_source = stored.records > 0 && start >= end.max(stored.next_offset);
             self.ranges.push((at.clone(), stored.next_offset..end.max(stored.next_offset)));
         }
     }
@@ -268,7 +294,7 @@ impl Snapshot {
             Err(OpsError::Client(e)) if e.code() == Some(ErrorCode::SecurityDisabled) => {}
             Err(OpsError::Client(e)) if !e.is_unreachable() => {
                 if manifest.acls.is_none() && hidden::is_limited(cluster).await? {
-                    self.warnings.push(format!("ACLs are not included: {e}"));
+                    self.warnings.push(Warning::observation(format!("ACLs are not included: {e}")));
                 } else {
                     self.shortfalls.push(Shortfall::new(Part::Acls, e.to_string(), "--no-acls leaves the ACLs out"));
                 }
@@ -278,9 +304,19 @@ impl Snapshot {
         Ok(())
     }
 
-    async fn add_schemas(&mut self, registry: &RegistryClient, manifest: &mut Manifest) -> Result<(), BackupError> {
+    async fn add_schemas(
+        &mut self,
+        registry: &RegistryClient,
+        topics: &[String],
+        manifest: &mut Manifest,
+    ) -> Result<(), BackupError> {
         let export = async {
-            let subjects = registry.list_subjects(true).await?.report_to(&mut self.shortfalls);
+            let listed = registry.list_subjects(true).await?;
+            let is_complete = listed.is_complete();
+            let mut subjects = listed.report_to(&mut self.shortfalls);
+            if !is_complete {
+                registry.add_subjects_of(topics, &mut subjects).await?;
+            }
             logbus_registry::backup::export(registry, subjects).await
         };
         let mut schemas = match export.await {
@@ -344,4 +380,23 @@ async fn find_replaced(
         replaced.entry(at.0.clone()).or_insert_with(|| describe_truncations(&BTreeMap::from([(at, end)])));
     }
     Ok(replaced)
+}
+
+/// Returns whether the saved records of a compacted topic may have keys whose tombstones no run can read any more.
+async fn may_lack_tombstones(cluster: &Cluster, topic: &DescribedTopic, stored: &Topic, extents: &Extents) -> bool {
+    let Some(progress) = stored.progress else { return false };
+    if progress.may_lack_tombstones {
+        return true;
+    }
+    let Some(compacted) = Compacted::of(topic, &progress) else { return false };
+
+    for (index, partition) in (0..).zip(&stored.partitions).filter(|(_, partition)| partition.records > 0) {
+        let at = (topic.name.clone(), index);
+        let Ok(extent) = extents.of(&at) else { continue };
+        let unread = partition.next_offset.max(extent.start)..extent.end;
+        if compacted.may_lack_tombstones(cluster, &at, unread).await {
+            return true;
+        }
+    }
+    false
 }

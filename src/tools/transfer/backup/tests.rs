@@ -18,7 +18,7 @@ use logbus_ops::Result;
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite};
 
 /// Builds a batch from pairs of offset and timestamp.
-pub(super) fn batch(records: &[(i64, i64)]) -> Batch {
+pub(crate) fn batch(records: &[(i64, i64)]) -> Batch {
     let base = records[0].0;
     let mut builder = BatchBuilder::new(BuilderOptions { base_offset: Offset(base), ..Default::default() });
     for &(offset, time) in records {

@@ -1,53 +1,42 @@
-//! Distinguishes a transaction that keeps a backup from advancing from one that merely happens to be open.
+//! Gives open transactions the time to end, and finds the committed records that they still hide from a backup.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
-use super::manifest::Manifest;
-use crate::bounded::{HeldSince, held_since};
+use crate::bounded::{Extents, Leaders, TRANSACTION_WAIT, hides_committed_records, hiding_since_ms};
 use logbus_client::{At, Cluster};
-use logbus_model::TimestampMs;
 
-/// Kafka's default `transaction.max.timeout.ms`.
-const MAX_TRANSACTION_MS: i64 = 15 * 60 * 1_000;
+/// Time between two checks of what the transactions hide, and of the stop flag.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns whether the transaction at the start of `held` seems to hang. Call it before the run is added to `manifest`.
-pub(super) async fn is_stuck(cluster: &Cluster, at: &At, held: &Range<i64>, manifest: &Manifest) -> bool {
-    let stopped_here = manifest.partition(at).is_some_and(|stored| stored.next_offset == held.start);
-    let previous_run_ms = manifest.runs.last().filter(|_| stopped_here).map(|run| run.started_ms);
-    let since = held_since(cluster, at, held).await;
-    since.is_none_or(|since| is_overdue(since, previous_run_ms, TimestampMs::now().0))
+/// Offsets that have committed records behind an open transaction.
+pub(super) struct Hidden {
+    pub(super) at: At,
+    pub(super) offsets: Range<i64>,
+    /// The time of the first of these records, if it is known.
+    pub(super) since_ms: Option<i64>,
 }
 
-/// `previous_run_ms` is the start of the previous run, if the backup ends at the transaction's first offset. A first
-/// run and a stream have only its age to go by.
-fn is_overdue(since: HeldSince, previous_run_ms: Option<i64>, now_ms: i64) -> bool {
-    let held_back_previous_run = previous_run_ms.is_some_and(|run_ms| !(run_ms..=now_ms).contains(&since.opened_ms));
-    held_back_previous_run || now_ms.saturating_sub(since.hiding_ms) > MAX_TRANSACTION_MS
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_transaction_is_overdue_if_it_held_back_the_previous_run_or_is_too_old() {
-        let minute = |number: i64| number * 60_000;
-        for (opened, hiding, previous_run, expected) in [
-            (99, 99, None, false),
-            (99, 99, Some(50), false),
-            (98, 99, Some(99), true),
-            (80, 80, None, true),
-            (80, 80, Some(50), true),
-            // A job that writes old event times, and one whose timestamps lie in the future.
-            (1, 99, None, false),
-            (500, 500, Some(50), true),
-        ] {
-            let since = HeldSince { opened_ms: minute(opened), hiding_ms: minute(hiding) };
-            assert_eq!(
-                is_overdue(since, previous_run.map(minute), minute(100)),
-                expected,
-                "{since:?} {previous_run:?}"
-            );
+/// Waits while a transaction hides committed records, up to the client's timeout, and returns those that remain. A
+/// transaction that hides only its own records leaves nothing out.
+pub(super) async fn wait(cluster: &Cluster, extents: &mut Extents, stop: &AtomicBool) -> Vec<Hidden> {
+    let deadline = Instant::now() + cluster.config().api_timeout.saturating_sub(TRANSACTION_WAIT);
+    loop {
+        let mut hidden = Vec::new();
+        for (at, offsets) in extents.held_back() {
+            if hides_committed_records(cluster, at, &offsets).await {
+                hidden.push(Hidden { at: at.clone(), offsets, since_ms: None });
+            }
         }
+
+        let left = deadline.saturating_duration_since(Instant::now());
+        if hidden.is_empty() || left.is_zero() || stop.load(Ordering::Acquire) {
+            for each in &mut hidden {
+                each.since_ms = hiding_since_ms(cluster, &each.at, &each.offsets).await;
+            }
+            return hidden;
+        }
+        extents.wait_for_transactions(Leaders::All(cluster), left.min(CHECK_INTERVAL)).await;
     }
 }

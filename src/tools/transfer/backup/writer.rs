@@ -10,6 +10,7 @@ use super::frame::{self, Records};
 use super::io_error;
 use super::manifest::{FileEntry, Manifest};
 use super::session::{OpenFile, Session};
+use crate::fetch::Batch;
 use logbus_ops::{OpsError, Result};
 use logbus_tasks::JoinHandle;
 
@@ -35,7 +36,16 @@ enum Message {
 /// A handle to the writer thread.
 pub(super) struct Writer {
     queue: mpsc::Sender<Message>,
-    thread: JoinHandle<Result<()>>,
+    thread: JoinHandle<Result<(), WriteError>>,
+}
+
+/// The failure of the writer.
+#[derive(Debug)]
+pub(super) struct WriteError {
+    pub(super) error: OpsError,
+    /// The number of this run's records that the stream has got, or that the saved manifest covers. `None` if the run has
+    /// not changed the backup, or that is in a bucket.
+    pub(super) records: Option<i64>,
 }
 
 impl Writer {
@@ -44,10 +54,16 @@ impl Writer {
         let (queue, mut messages) = mpsc::channel(QUEUE_LENGTH);
         let thread = logbus_tasks::spawn_blocking(move || {
             let messages = &mut std::iter::from_fn(|| messages.blocking_recv());
-            match output {
-                Output::Stream(out) => write_stream(out, messages).map_err(|e| io_error("write", "the stream", &e)),
-                Output::Place(session) => write_files(session, manifest, messages),
-            }
+            let mut records = None;
+            let result = match output {
+                Output::Stream(out) => {
+                    write_stream(out, messages, records.insert(0)).map_err(|e| io_error("write", "the stream", &e))
+                }
+                // A bucket fails by an outage or because another writer has taken over, which have their own exit codes.
+                Output::Place(session) if session.place.has_expiring_locks() => write_files(session, manifest, messages, &mut None),
+                Output::Place(session) => write_files(session, manifest, messages, &mut records),
+            };
+            result.map_err(|error| WriteError { error, records })
         });
         Writer { queue, thread }
     }
@@ -68,10 +84,10 @@ impl Writer {
     }
 
     /// Writes the last manifest, and waits until everything is durable.
-    pub(super) async fn finish(self, manifest: &Manifest) -> Result<()> {
+    pub(super) async fn finish(self, manifest: &Manifest) -> Result<(), WriteError> {
         self.send(Message::Finish(Box::new(manifest.clone()))).await;
         drop(self.queue);
-        self.thread.await.map_err(|e| OpsError::task_failed(&e))?
+        self.thread.await.map_err(|e| WriteError { error: OpsError::task_failed(&e), records: None })?
     }
 
     async fn send(&self, message: Message) {
@@ -80,11 +96,14 @@ impl Writer {
     }
 }
 
-fn write_stream(mut out: File, messages: &mut dyn Iterator<Item = Message>) -> io::Result<()> {
+fn write_stream(mut out: File, messages: &mut dyn Iterator<Item = Message>, count: &mut i64) -> io::Result<()> {
     let mut written = frame::write_header(&mut out)?;
     for message in messages {
         match message {
-            Message::Records(records) => frame::write_records(&mut out, &mut written, &records)?,
+            Message::Records(records) => {
+                frame::write_records(&mut out, &mut written, &records)?;
+                *count += records.batches.iter().map(Batch::record_count).sum::<i64>();
+            }
             Message::Checkpoint(_) => {}
             Message::Finish(manifest) => {
                 frame::write_manifest(&mut out, &Manifest { files: vec![written.into()], ..*manifest }.encode()?)?;
@@ -94,8 +113,10 @@ fn write_stream(mut out: File, messages: &mut dyn Iterator<Item = Message>) -> i
     if FileType::from_raw_mode(fstat(&out)?.st_mode) == FileType::RegularFile { out.sync_all() } else { Ok(()) }
 }
 
-fn write_files(mut session: Session, mut first: Manifest, messages: &mut dyn Iterator<Item = Message>) -> Result<()> {
+fn write_files(mut session: Session, mut first: Manifest, messages: &mut dyn Iterator<Item = Message>, saved: &mut Option<i64>) -> Result<()> {
     session.commit(&mut first)?;
+    *saved = Some(0);
+
     let mut closed: Vec<FileEntry> = first.files;
     let mut active: Option<OpenFile> = None;
     for message in messages {
@@ -117,7 +138,9 @@ fn write_files(mut session: Session, mut first: Manifest, messages: &mut dyn Ite
                     None => {}
                 }
                 let files = closed.iter().chain(active.as_ref().map(|file| &file.entry)).cloned().collect();
-                session.commit(&mut Manifest { files, ..*manifest })?;
+                let mut manifest = Manifest { files, ..*manifest };
+                session.commit(&mut manifest)?;
+                *saved = manifest.runs.last().map(|run| run.records);
             }
         }
     }

@@ -30,21 +30,14 @@ pub async fn hides_committed_records(cluster: &Cluster, at: &At, held: &Range<i6
     }
 }
 
-/// The timestamps at the start of a held range. Producers choose them, so they may be wrong.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct HeldSince {
-    /// That of the transaction's first batch.
-    pub(crate) opened_ms: i64,
-    /// The time since which it hides the records of others, as far as the sample shows.
-    pub(crate) hiding_ms: i64,
-}
-
-/// Returns the age of the transaction at the start of `held`, or `None` if the leader does not serve it.
-pub(crate) async fn held_since(cluster: &Cluster, at: &At, held: &Range<i64>) -> Option<HeldSince> {
+/// Returns the time since which the transaction at the start of `held` hides the records of others, or `None` if the
+/// leader does not serve it. Producers choose the timestamps, so it may be too early.
+pub(crate) async fn hiding_since_ms(cluster: &Cluster, at: &At, held: &Range<i64>) -> Option<i64> {
     let bytes = fetch_uncommitted(cluster, at, held.start).await?;
-    let opened_ms = batches(&bytes).next()?.ok()?.0.max_timestamp.0;
-    let committed_ms = first_commit(&bytes, held.end).map_or(opened_ms, |header| header.max_timestamp.0);
-    Some(HeldSince { opened_ms, hiding_ms: opened_ms.max(committed_ms) })
+    let opened_ms = batches(&bytes).next()?.ok()?.0.base_timestamp.0;
+    // A marker has the time of the commit, which its records are older than.
+    let first = first_commit(&bytes, held.end).filter(|header| !header.is_control());
+    Some(first.map_or(opened_ms, |header| header.base_timestamp.0))
 }
 
 async fn fetch_uncommitted(cluster: &Cluster, at: &At, offset: i64) -> Option<bytes::Bytes> {

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use self::destinations::Destination;
 pub use self::destinations::readable_configs;
-use super::job::{CopyProgress, Counts, Job, Options, Until};
+use super::job::{CopyProgress, Counts, Job, Notice, Options, Until};
 use super::progress::{CompletedOffsets, OffsetTracker};
 use super::route::{Partitioning, Route};
 use super::state::Checkpoint;
@@ -25,10 +25,10 @@ use super::tail::Tail;
 use super::translate::Copied;
 use crate::bounded::Omission;
 use crate::fetch::{self, Batch, Chunk};
-use crate::transfer::preflight::{Configs, may_have_removed_tombstones};
-use crate::transfer::{Expiry, FramingSample, OffsetMap, Position, SourceReader, TransferError, Writer};
+use crate::transfer::preflight::{Configs, tombstone_retention_ms};
+use crate::transfer::{Expiry, FramingSample, OffsetMap, Position, SourceReader, TransferError, Writer, cleaned};
 use logbus_client::{At, OffsetAt};
-use logbus_model::{CollectRows as _, TimestampMs, format, plural};
+use logbus_model::{CollectRows as _, TimestampMs, Warning, format, plural};
 use logbus_ops::OpsError;
 
 /// Interval at which the stop flag is checked while the copy waits.
@@ -57,13 +57,21 @@ pub enum Flow {
 #[derive(Clone, Debug, Default)]
 pub struct Remarks {
     /// Things that the operator should know.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// Ways in which the copy now differs from its source.
     pub gaps: Vec<String>,
     /// Offsets that retention deleted, and whose loss is expected.
     pub deleted: Vec<Omission>,
     /// The topics that dead letters name, but that they cannot be sent to.
     pub bad_origins: BTreeMap<String, BadOrigin>,
+}
+
+impl Remarks {
+    /// Returns the warnings, and one for the records that the source itself no longer has.
+    pub fn all_warnings(&self) -> impl Iterator<Item = Warning> {
+        let deleted = self.deleted.iter().map(|omission| Warning::observation(omission.to_string()));
+        self.warnings.iter().cloned().chain(deleted)
+    }
 }
 
 /// A topic that a redrive cannot send to. Its dead letters count as unrouted, and remain for a later run.
@@ -128,7 +136,9 @@ pub struct Copier {
     framing_sample: FramingSample,
     /// The configs of the source, once they were needed.
     source_configs: Option<Configs>,
-    has_warned_about_tombstones: bool,
+    has_reported_tombstones: bool,
+    /// Whether checkpoints also go to the topic for lasting progress.
+    keeps_lasting_copy: bool,
     /// Whether this run has added to [`Checkpoint::has_gap`].
     has_gap: bool,
     /// Whether the caller says when the copy was complete, because it knows how old its end offsets are.
@@ -145,6 +155,7 @@ impl Copier {
     pub fn new(job: Job, options: Options) -> Copier {
         Copier {
             writer: destinations::new_writer(&job, &options),
+            keeps_lasting_copy: job.keeps_rest,
             job: Arc::new(job),
             options,
             partitions: BTreeMap::new(),
@@ -162,7 +173,7 @@ impl Copier {
             remarks: Remarks::default(),
             framing_sample: FramingSample::default(),
             source_configs: None,
-            has_warned_about_tombstones: false,
+            has_reported_tombstones: false,
             is_timed_by_caller: false,
             due: Instant::now(),
             pause_at: None,
@@ -179,6 +190,13 @@ impl Copier {
     /// Returns the counts since the copier was created.
     pub const fn counts(&self) -> Counts {
         self.counts
+    }
+
+    /// Describes the copied records that the destination may delete at once although the source keeps them, unless the
+    /// user has allowed that.
+    pub(super) fn expiry_losses(&self) -> Vec<String> {
+        let expiries = self.expiries.iter().filter(|_| !self.options.allows_partial);
+        expiries.filter_map(|(topic, expiry)| expiry.loss(topic)).collect()
     }
 
     /// Returns the number of records that a redrive has sent to each topic.
@@ -282,7 +300,7 @@ impl Copier {
         let started = TimestampMs::now().0;
         let flow = self.read_to(ends, ends, stop, &mut on_progress).await?;
         if flow == Flow::CaughtUp {
-            self.has_warned_about_tombstones = false;
+            self.has_reported_tombstones = false;
             self.state.caught_up_ms = if self.is_timed_by_caller { self.state.caught_up_ms } else { Some(started) };
         }
         Ok(flow)
@@ -337,7 +355,7 @@ impl Copier {
         }
         let records: i64 = chunk.batches.iter().map(Batch::record_count).sum();
         if records < chunk.offsets.end - chunk.offsets.start {
-            self.check_tombstones().await?;
+            self.check_tombstones(chunk).await?;
         }
         for batch in &chunk.batches {
             let partition = self.partition(index);
@@ -359,30 +377,35 @@ impl Copier {
     }
 
     /// Reports a hole in the source's offsets if the cleaner has had the time to remove tombstones that were never copied.
-    async fn check_tombstones(&mut self) -> Result<()> {
-        let is_open = self.mirror_topic().is_some() && !self.has_warned_about_tombstones;
+    async fn check_tombstones(&mut self, chunk: &Chunk) -> Result<()> {
+        let is_open = self.mirror_topic().is_some() && !self.has_reported_tombstones && !chunk.was_deleted;
         let Some(caught_up_ms) = self.state.caught_up_ms.filter(|_| is_open) else { return Ok(()) };
-        let configs = match self.source_configs.take() {
-            Some(configs) => configs,
-            None => readable_configs(&self.job.source, &self.job.from).await?,
+        let kept_ms = tombstone_retention_ms(self.source_configs().await?);
+        let Some(kept_ms) = kept_ms.filter(|kept_ms| TimestampMs::now().0 - caught_up_ms > *kept_ms) else {
+            return Ok(());
         };
-        if may_have_removed_tombstones(self.source_configs.insert(configs), TimestampMs::now().0 - caught_up_ms) {
+
+        let job = Arc::clone(&self.job);
+        if cleaned::may_lack_tombstones(&job.source, &chunk.at, chunk.offsets.clone(), kept_ms).await != Some(false) {
             self.report_deleted_keys();
         }
         Ok(())
     }
 
+    async fn source_configs(&mut self) -> Result<&Configs> {
+        let configs = match self.source_configs.take() {
+            Some(configs) => configs,
+            None => readable_configs(&self.job.source, &self.job.from).await?,
+        };
+        Ok(self.source_configs.insert(configs))
+    }
+
     fn report_deleted_keys(&mut self) {
-        let fact = format!(
+        self.note_gap(format!(
             "the copy of {} was behind for longer than its delete.retention.ms, so it may keep deleted keys",
             self.job.from
-        );
-        if self.options.must_be_exact {
-            self.note_gap(fact)
-        } else {
-            self.warn(fact)
-        }
-        self.has_warned_about_tombstones = true;
+        ));
+        self.has_reported_tombstones = true;
         self.state.may_keep_deleted_keys = self.job.until == Until::Never || !self.options.must_be_exact;
     }
 
@@ -406,15 +429,15 @@ impl Copier {
         deleted.iter().try_for_each(|omission| self.accept_gap(omission.fact()))
     }
 
-    fn warn(&mut self, warning: String) {
-        match self.options.on_warning {
-            Some(on_warning) => on_warning(&warning),
+    fn warn(&mut self, warning: Warning) {
+        match self.options.on_notice {
+            Some(on_notice) => on_notice(Notice::Warning(warning)),
             None => self.remarks.warnings.push(warning),
         }
     }
 
     fn note_gap(&mut self, fact: String) {
-        self.options.on_warning.inspect(|on_warning| on_warning(&fact));
+        self.options.on_notice.inspect(|on_notice| on_notice(Notice::Shortfall(fact.clone())));
         self.remarks.gaps.push(fact);
         self.has_gap = true;
     }

@@ -11,6 +11,7 @@ use super::route::{Partitioning, Route};
 use super::state::Resume;
 use crate::transfer::SchemaTransfer;
 use logbus_client::{Cluster, ProducerConfig, StartAt};
+use logbus_model::Warning;
 
 /// The point at which a copy stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,13 +82,17 @@ pub struct Options {
     pub must_be_exact: bool,
     /// The registries between which the schemas travel.
     pub schemas: Option<Arc<SchemaTransfer>>,
-    /// Whether to warn about records that have schema IDs.
-    pub warns_about_schemas: bool,
-    /// Whether such records are an error instead.
+    /// Whether the schemas of the records stay behind, so that their IDs must be noticed.
+    pub strands_schemas: bool,
+    /// Whether such an ID is an error also when it is found on the way.
     pub requires_schemas: bool,
+    /// Whether a copy without progress may add to a destination that has records.
+    pub appends: bool,
+    /// Whether the destination may delete records that the source keeps.
+    pub allows_partial: bool,
     /// Receives each warning and gap as it arises, which a kill or an error cannot then hide. Without it, warnings are
     /// collected.
-    pub on_warning: Option<fn(&str)>,
+    pub on_notice: Option<fn(Notice)>,
     /// Time between checkpoints while there is progress.
     pub checkpoint_interval: Duration,
     /// Time without an acknowledgement before a retriable error, instead of `delivery.timeout.ms`.
@@ -111,9 +116,11 @@ impl Default for Options {
             filter: String::new(),
             must_be_exact: false,
             schemas: None,
-            warns_about_schemas: false,
+            strands_schemas: false,
             requires_schemas: false,
-            on_warning: None,
+            appends: false,
+            allows_partial: false,
+            on_notice: None,
             checkpoint_interval: Duration::from_secs(1),
             patience: None,
             origin_headers: Vec::new(),
@@ -122,6 +129,17 @@ impl Default for Options {
             is_purged: false,
         }
     }
+}
+
+/// An event that is printed once, while a copy runs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Notice {
+    /// A change that the copy has made.
+    Info(String),
+    /// Something that has no bearing on the result.
+    Warning(Warning),
+    /// Something that the destination lacks. The result reports it too, unless it has been resolved by then.
+    Shortfall(String),
 }
 
 /// Record counts by outcome.

@@ -35,6 +35,8 @@ pub struct Outcome {
     pub redriven: BTreeMap<String, u64>,
     /// The copied records that each destination topic may delete at once.
     pub expiries: BTreeMap<String, Expiry>,
+    /// Those of them that the source keeps, unless the user has allowed their loss.
+    expiry_losses: Vec<String>,
 }
 
 /// Copies until the last stable offsets are reached or `stop` is set. All sent records are acknowledged and checkpointed
@@ -115,7 +117,8 @@ impl Outcome {
         let remarks = copier.take_remarks();
         let redriven = copier.redriven().clone();
         let expiries = copier.expiries.clone();
-        Outcome { report, held_back: Vec::new(), remarks, copied: copier.copied(), redriven, expiries }
+        let expiry_losses = copier.expiry_losses();
+        Outcome { report, held_back: Vec::new(), remarks, copied: copier.copied(), redriven, expiries, expiry_losses }
     }
 
     /// Returns the number of copied records that are older than the retention of their destination.
@@ -135,7 +138,9 @@ impl Outcome {
             _ => "run the command again when it has ended",
         };
         let held = |held: &Omission| Shortfall { hint: format!("{}; {next}", held.hint()), ..held.shortfall() };
-        self.remarks.gaps.iter().map(gap).chain(self.held_back.iter().map(held)).collect()
+        let hint = "raise the destination's retention.ms before the broker deletes them";
+        let expired = self.expiry_losses.iter().map(|fact| Shortfall::new(Part::Records, fact, hint).in_topic(&self.report.from));
+        self.remarks.gaps.iter().map(gap).chain(self.held_back.iter().map(held)).chain(expired).collect()
     }
 }
 

@@ -10,7 +10,7 @@ use super::foreign::ForeignRecords;
 use super::job::Job;
 use super::progress::CompletedOffsets;
 use super::route::Route;
-use crate::transfer::{OffsetMap, Position, TopicIdentity};
+use crate::transfer::{OffsetMap, Position, TopicIdentity, lasting};
 use logbus_client::{At, Cluster, CommittedOffset};
 use logbus_log::files::{FileClass, replace_file};
 use logbus_model::{CollectRows as _, ErrorCode, Uuid};
@@ -37,7 +37,7 @@ pub enum Resume {
     No,
     /// A state file.
     File(PathBuf),
-    /// The committed offsets of a group on the source cluster.
+    /// The committed offsets of a group on the source cluster. They do not expire.
     Group(String),
 }
 
@@ -267,6 +267,15 @@ impl Checkpoint {
         })
     }
 
+    /// Returns the offsets that store it in a group.
+    pub(super) fn committed_offsets(&self, from: &str) -> Result<Vec<(At, CommittedOffset)>> {
+        let offset = |(partition, metadata): (i32, String)| {
+            let offset = self.done.get(&partition).map_or(0, |done| done.next);
+            ((from.to_owned(), partition), CommittedOffset { offset, leader_epoch: -1, metadata })
+        };
+        Ok(self.offset_metadata()?.into_iter().map(offset).collect())
+    }
+
     /// Fails if the checkpoint is from another source cluster, or is about another destination than a topic of this name.
     pub(super) fn check_route(
         &self,
@@ -329,65 +338,69 @@ impl Checkpoint {
     }
 }
 
-/// Fails if the saved progress of a job belongs to another copy. It needs no destination topic, so that a refused
-/// command can leave nothing behind. The two IDs are those of the source and the destination cluster.
+/// Returns whether a job has saved progress. It needs no destination topic, so that a refused command can leave nothing
+/// behind. The two IDs are those of the source and the destination cluster.
 ///
 /// # Errors
-/// Also fails if the progress cannot be read.
-pub async fn check_progress(job: &Job, [source, destination]: [&Option<String>; 2]) -> Result<()> {
-    let (Some(saved), Route::Topic(to)) = (load(&job.resume, &job.source, &job.from).await?, &job.route) else {
-        return Ok(());
-    };
+/// Fails if the progress belongs to another copy, or cannot be read.
+pub async fn has_progress(job: &Job, [source, destination]: [&Option<String>; 2]) -> Result<bool> {
+    let (Some(saved), Route::Topic(to)) = (load(job).await?, &job.route) else { return Ok(false) };
     let named = |cluster: &Option<String>, topic: &str| TopicIdentity {
         cluster: cluster.clone(),
         topic: topic.to_owned(),
         id: None,
     };
-    saved.check_route(&job.resume, &named(source, &job.from), Some(&named(destination, to)))
+    saved.check_route(&job.resume, &named(source, &job.from), Some(&named(destination, to)))?;
+    Ok(true)
 }
 
 /// Loads the checkpoint of an earlier run, or returns `None` if there is none.
-pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Result<Option<Checkpoint>> {
-    match resume {
+pub(super) async fn load(job: &Job) -> Result<Option<Checkpoint>> {
+    match &job.resume {
         Resume::No => Ok(None),
-        Resume::File(path) => load_file(path, from),
+        Resume::File(path) => load_file(path, &job.from),
         Resume::Group(group) => {
-            let committed = match cluster.committed(group, None).await {
-                Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(None),
+            let committed = match job.source.committed(group, None).await {
+                Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => Default::default(),
                 result => result?,
             };
-            let mut state = Checkpoint::default();
+            let mut offsets =
+                if job.keeps_rest { lasting::load(&job.source, group, &job.from).await? } else { BTreeMap::new() };
             for ((topic, partition), found) in committed {
-                let Ok(found) = found else { continue };
-                if topic == from && found.offset >= 0 {
-                    // Metadata that does not parse comes from a manual commit.
-                    let note: OffsetMetadata = serde_json::from_str(&found.metadata).unwrap_or_default();
-                    state.done.insert(partition, CompletedOffsets::from_run_lengths(found.offset, &note.beyond));
-                    state.in_flight_limits.extend(note.under_way.map(|end| (partition, end)));
-                    state.ends.extend(by_partition(note.ends));
-                    state.read.extend(note.read.map(|read| (partition, read)));
-                    state.written.extend(note.written.map(|written| (partition, written)));
-                    state.foreign.extend(note.foreign.map(|foreign| (partition, foreign)));
-                    state.may_keep_deleted_keys |= note.may_keep_deleted_keys;
-                    state.id = if note.id.is_empty() { state.id } else { note.id };
-                    state.since = note.since.or(state.since);
-                    state.redrives_to = note.redrives_to.or(state.redrives_to);
-                    state.diversion = note.diversion.or(state.diversion);
-                    state.has_gap |= note.has_gap;
-                    (state.filter, state.caught_up_ms) =
-                        (note.filter.or(state.filter), note.caught_up_ms.max(state.caught_up_ms));
-                    state.destination = match (state.destination, note.destination) {
-                        // Only some partitions have started over, so no topic has the records of all.
-                        (Some(one), Some(other)) if one != other => {
-                            Some(TopicIdentity { id: Some(String::new()), ..one })
-                        }
-                        (one, other) => one.or(other),
-                    };
-                }
+                offsets.extend(found.ok().filter(|found| topic == job.from && found.offset >= 0).map(|found| (partition, found)));
             }
-            Ok((!state.done.is_empty()).then_some(state))
+            Ok((!offsets.is_empty()).then(|| from_offsets(offsets)))
         }
     }
+}
+
+fn from_offsets(offsets: BTreeMap<i32, CommittedOffset>) -> Checkpoint {
+    let mut state = Checkpoint::default();
+    for (partition, found) in offsets {
+        // Metadata that does not parse comes from a manual commit.
+        let note: OffsetMetadata = serde_json::from_str(&found.metadata).unwrap_or_default();
+        state.done.insert(partition, CompletedOffsets::from_run_lengths(found.offset, &note.beyond));
+        state.in_flight_limits.extend(note.under_way.map(|end| (partition, end)));
+        state.ends.extend(by_partition(note.ends));
+        state.read.extend(note.read.map(|read| (partition, read)));
+        state.written.extend(note.written.map(|written| (partition, written)));
+        state.foreign.extend(note.foreign.map(|foreign| (partition, foreign)));
+
+        state.may_keep_deleted_keys |= note.may_keep_deleted_keys;
+        state.id = if note.id.is_empty() { state.id } else { note.id };
+        state.since = note.since.or(state.since);
+        state.redrives_to = note.redrives_to.or(state.redrives_to);
+        state.diversion = note.diversion.or(state.diversion);
+        state.has_gap |= note.has_gap;
+        state.filter = note.filter.or(state.filter);
+        state.caught_up_ms = note.caught_up_ms.max(state.caught_up_ms);
+        state.destination = match (state.destination, note.destination) {
+            // Only some partitions have started over, so no topic has the records of all.
+            (Some(one), Some(other)) if one != other => Some(TopicIdentity { id: Some(String::new()), ..one }),
+            (one, other) => one.or(other),
+        };
+    }
+    state
 }
 
 fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
@@ -469,12 +482,7 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 .map_err(|e| OpsError::Invalid(format!("cannot write {}: {e}", path.display())))
         }
         Resume::Group(group) => {
-            let offset = |(partition, metadata): (i32, String)| {
-                let offset = state.done.get(&partition).map_or(0, |done| done.next);
-                ((from.to_owned(), partition), CommittedOffset { offset, leader_epoch: -1, metadata })
-            };
-            let offsets: Vec<(At, CommittedOffset)> = state.offset_metadata()?.into_iter().map(offset).collect();
-            for ((topic, partition), code) in cluster.commit_saved(group, &offsets).await? {
+            for ((topic, partition), code) in cluster.commit_lasting(group, &state.committed_offsets(from)?).await? {
                 if code != ErrorCode::None {
                     let context = format!("cannot commit the offset of {topic}-{partition} for group {group}");
                     return Err(logbus_client::ClientError::refused(context, code, None).into());
@@ -520,12 +528,12 @@ mod tests {
         };
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
-            assert_eq!(load(&resume, &cluster, "from").await.unwrap(), None);
+            assert_eq!(load_file(&path, "from").unwrap(), None);
             save(&resume, &cluster, "from", &state).await.unwrap();
-            assert_eq!(load(&resume, &cluster, "from").await.unwrap(), Some(state));
-            assert!(load(&resume, &cluster, "other").await.is_err());
+            assert_eq!(load_file(&path, "from").unwrap(), Some(state));
+            assert!(load_file(&path, "other").is_err());
             std::fs::write(&path, "{").unwrap();
-            assert!(load(&resume, &cluster, "from").await.is_err());
+            assert!(load_file(&path, "from").is_err());
         });
     }
 

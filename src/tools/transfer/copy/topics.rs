@@ -7,7 +7,7 @@ use super::route::Partitioning;
 use crate::fetch;
 use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceConfigs};
 use logbus_client::{At, BoxFuture, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Peeked, Topics};
-use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, plural};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Warning, plural};
 use logbus_ops::tiering::protection;
 use logbus_ops::topic_patterns::{Rename, TopicSelection, rename_all};
 use logbus_ops::topics::log_size;
@@ -48,7 +48,7 @@ pub struct Prepared {
     /// The topics that got more partitions, with their new count.
     pub grown: Vec<(String, usize)>,
     /// Things that the operator should know.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 /// Returns the source topics that match the pattern `from`, each with its destination topic according to `to`.
@@ -192,7 +192,7 @@ pub fn create_destinations<'f>(
 }
 
 /// Creates the destinations of these pairs, and returns warnings.
-async fn create_topics(job: &Job, pairs: &mut [&mut TopicPair]) -> Result<Vec<String>> {
+async fn create_topics(job: &Job, pairs: &mut [&mut TopicPair]) -> Result<Vec<Warning>> {
     let Some(first) = pairs.first() else { return Ok(Vec::new()) };
     let defaults = preflight::defaults(&job.destination, &first.to, None).await?;
     let (mut new, mut left_out) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
@@ -221,7 +221,7 @@ async fn create_topics(job: &Job, pairs: &mut [&mut TopicPair]) -> Result<Vec<St
     Ok(left_out.iter().map(|(name, topics)| preflight::unknown_config(name, &topics.join(", "))).collect())
 }
 
-fn partitions_of(topic: &str, count: usize) -> impl Iterator<Item = At> {
+pub(super) fn partitions_of(topic: &str, count: usize) -> impl Iterator<Item = At> {
     (0..).take(count).map(move |index| (topic.to_owned(), index))
 }
 
@@ -242,7 +242,7 @@ impl TopicPair {
     }
 
     /// Returns the first offset at or after a time, for the source partitions that have one.
-    async fn offsets_from(&self, job: &Job, ms: i64) -> Result<BTreeMap<i32, i64>> {
+    pub(super) async fn offsets_from(&self, job: &Job, ms: i64) -> Result<BTreeMap<i32, i64>> {
         let wanted = partitions_of(&self.from, self.partitions).map(|at| (at, OffsetAt::Time(TimestampMs(ms.max(0)))));
         let found = job.source.list_offsets(wanted.collect::<Vec<_>>(), Isolation::ReadUncommitted).await?;
         // The copy itself reports a partition that cannot be read, so it may count as one that has everything.

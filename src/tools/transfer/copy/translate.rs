@@ -22,7 +22,7 @@ use crate::fetch;
 use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight, without_schema_ids};
 use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, CommittedOffset, LocalBoxFuture, Metadata, OffsetAt, Topics, glob_matches};
-use logbus_model::{CollectRows as _, TimestampMs, plural};
+use logbus_model::{CollectRows as _, TimestampMs, Warning, plural};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset};
 use logbus_ops::{OpsError, Result};
 use logbus_wire::batch::Record;
@@ -36,7 +36,7 @@ pub struct Translation {
     /// The groups and their translated offsets.
     pub groups: Vec<GroupTranslation>,
     /// Things that the operator should know.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// The offsets that could not be translated.
     #[serde(skip)]
     pub shortfalls: Vec<Shortfall>,
@@ -255,11 +255,12 @@ pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> Loc
         }
         for glob in patterns.iter().filter(|glob| !seen.iter().any(|group| glob_matches(glob, group))) {
             let fact = format!("no group that matches {glob} has committed offsets for the copied partitions");
-            if glob == "*" { result.warnings.push(fact) } else { result.add_shortfall(fact) }
+            if glob == "*" { result.warnings.push(Warning::observation(fact)) } else { result.add_shortfall(fact) }
         }
         for (group, offsets) in source.groups.iter().filter(|(group, _)| seen.contains(group)) {
             if offsets.values().any(|each| offset_metadata::is_unfinished_copy(&each.metadata)) {
-                result.warnings.push(format!("the copy of group {group} is unfinished, and may send records twice"));
+                let fact = format!("the copy of group {group} is unfinished, and may send records twice");
+                result.shortfalls.push(Shortfall::new(Part::Groups, fact, "stop or finish that copy, and run the command again"));
             }
         }
         let active: Vec<&str> =
@@ -267,7 +268,8 @@ pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> Loc
         if !active.is_empty() {
             let groups = plural(active.len(), "group");
             let names = active.join(", ");
-            result.warnings.push(format!("{groups} with members in the source may still move on: {names}"));
+            let fact = format!("{groups} with members in the source may still move on: {names}");
+            result.shortfalls.push(Shortfall::new(Part::Groups, fact, "stop those consumers, and run the command again"));
         }
         for (group, offsets) in translated {
             let kind = source.kind(group);

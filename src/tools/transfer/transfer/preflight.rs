@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::Expiry;
 use logbus_client::{Cluster, Target};
-use logbus_model::{CollectRows, ErrorCode, SuggestedCommand};
+use logbus_model::{CollectRows, ErrorCode, SuggestedCommand, Warning};
 use logbus_ops::topics::{DescribedTopic, NewTopic};
 use logbus_ops::{OpsError, Refusal, Result};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -139,9 +139,9 @@ pub fn replaces_timestamps(configs: &Configs) -> bool {
     configs.get(TIMESTAMP_TYPE).is_some_and(|kind| kind == "LogAppendTime")
 }
 
-/// Returns whether the cleaner may have removed tombstones that were written in the last `elapsed_ms`.
-pub(crate) fn may_have_removed_tombstones(configs: &Configs, elapsed_ms: i64) -> bool {
-    has_policy(configs, "compact") && limit(configs, "delete.retention.ms").is_some_and(|kept| elapsed_ms > kept)
+/// Returns the time for which a compacted topic keeps its tombstones.
+pub(crate) fn tombstone_retention_ms(configs: &Configs) -> Option<i64> {
+    limit(configs, "delete.retention.ms").filter(|_| has_policy(configs, "compact"))
 }
 
 /// Returns `max.message.bytes`, or Kafka's default.
@@ -193,6 +193,16 @@ pub struct Risk {
 }
 
 impl Risk {
+    /// Returns whether the cause is a limit of age or size, and not the cleanup policy.
+    pub fn is_about_limit(&self) -> bool {
+        is_limit(self.remedy.0)
+    }
+
+    /// Returns whether the cause is the age of the records.
+    pub fn is_about_age(&self) -> bool {
+        self.remedy.0 == RETENTION_MS
+    }
+
     /// Returns the fact, and the command that changes an existing topic.
     pub fn with_command(&self, topic: &str) -> String {
         let (name, value) = &self.remedy;
@@ -252,8 +262,8 @@ pub fn risks(topic: &str, source: &Configs, destination: &Configs, contents: Con
 }
 
 /// Returns the warning for a config that [`SourceConfigs::for_destination`] left out.
-pub(crate) fn unknown_config(name: &str, topics: &str) -> String {
-    format!("{name} of {topics} is left out, because the destination has no such config")
+pub(crate) fn unknown_config(name: &str, topics: &str) -> Warning {
+    Warning::unused(format!("{name} of {topics} is left out, because the destination has no such config"))
 }
 
 /// What a command advises when the cluster rejects a topic.

@@ -1,7 +1,8 @@
 //! Counts the records that a destination's retention would delete as soon as they are written. No I/O.
 //!
 //! A restore, a copy, a redrive and a replay keep the timestamps of their records, so all of them count with [`Expiry`].
-//! A broker deletes whole segments, which makes each count an upper bound.
+//! A broker deletes whole segments, which makes each count an upper bound. A write that would [lose](Expiry::loss) records
+//! is refused.
 
 use std::collections::VecDeque;
 
@@ -24,6 +25,10 @@ pub struct Expiry {
     now_ms: i64,
     records: u64,
     max_age_ms: i64,
+    /// The age at which the source deletes a record too, if there is one.
+    source_retention_ms: Option<i64>,
+    /// The expired records that the source keeps.
+    lost: u64,
 }
 
 impl Expiry {
@@ -31,6 +36,18 @@ impl Expiry {
     pub fn new(configs: &Configs, now_ms: i64) -> Expiry {
         let retention_ms = preflight::retention_ms(configs).filter(|_| !preflight::replaces_timestamps(configs));
         Expiry { retention_ms, is_known: !configs.is_empty(), now_ms, ..Expiry::default() }
+    }
+
+    /// Notes the effective configs of the source. A record that it would delete too is then no loss.
+    #[must_use]
+    pub fn with_source(self, configs: &Configs) -> Expiry {
+        Expiry { source_retention_ms: preflight::retention_ms(configs), ..self }
+    }
+
+    /// Returns the lowest timestamp that has not expired, if an older record can be a loss.
+    pub(crate) fn safe_since_ms(&self) -> Option<i64> {
+        let retention_ms = self.retention_ms.filter(|own| self.source_retention_ms.is_none_or(|kept| kept > *own))?;
+        Some(self.now_ms - max_safe_age_ms(retention_ms))
     }
 
     /// Returns the age at which the topic deletes a record, if there is one.
@@ -51,15 +68,18 @@ impl Expiry {
     /// Returns whether a record with this timestamp has expired or is about to. One without a timestamp ages from its arrival.
     fn has_expired(&self, timestamp_ms: i64) -> bool {
         let Some(retention_ms) = self.retention_ms else { return false };
-        let margin_ms = MARGIN_MS.min(retention_ms / 10);
-        timestamp_ms >= 0 && self.now_ms - timestamp_ms > retention_ms - margin_ms
+        timestamp_ms >= 0 && self.now_ms - timestamp_ms > max_safe_age_ms(retention_ms)
     }
 
     /// Counts `records` records with this timestamp, if they have expired.
     pub fn add(&mut self, timestamp_ms: i64, records: u64) {
         if self.has_expired(timestamp_ms) {
+            let age_ms = self.now_ms - timestamp_ms;
             self.records += records;
-            self.max_age_ms = self.max_age_ms.max(self.now_ms - timestamp_ms);
+            self.max_age_ms = self.max_age_ms.max(age_ms);
+            if self.source_retention_ms.is_none_or(|kept_ms| age_ms <= max_safe_age_ms(kept_ms)) {
+                self.lost += records;
+            }
         }
     }
 
@@ -78,7 +98,8 @@ impl Expiry {
 
     /// Adds the count of another partition of the same topic.
     pub(crate) fn merge(self, other: Expiry) -> Expiry {
-        Expiry { records: self.records + other.records, max_age_ms: self.max_age_ms.max(other.max_age_ms), ..self }
+        let max_age_ms = self.max_age_ms.max(other.max_age_ms);
+        Expiry { records: self.records + other.records, lost: self.lost + other.lost, max_age_ms, ..self }
     }
 
     /// Describes the expired records of `topic`, if it has any.
@@ -90,11 +111,20 @@ impl Expiry {
         ))
     }
 
+    /// Describes the expired records of `topic`, if its source keeps any of them.
+    pub fn loss(&self, topic: &str) -> Option<String> {
+        self.fact(topic).filter(|_| self.lost > 0)
+    }
+
     /// Returns the note for a topic whose configs could not be read.
     pub fn doubt(&self, topic: &str) -> Option<String> {
         (!self.is_known)
             .then(|| format!("the records keep their timestamps, and the retention of {topic} could not be checked"))
     }
+}
+
+fn max_safe_age_ms(retention_ms: i64) -> i64 {
+    retention_ms - MARGIN_MS.min(retention_ms / 10)
 }
 
 /// Counts the records that later ones push out of a partition with `retention.bytes`.
@@ -171,6 +201,22 @@ mod tests {
 
             assert_eq!(expiry.records(), expected, "{text}");
             assert_eq!(expiry.doubt("t").is_some(), text.is_empty(), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_expired_record_is_a_loss_unless_its_source_would_delete_it_too() {
+        for (source, is_loss) in [
+            ("cleanup.policy=delete retention.ms=5", false),
+            ("cleanup.policy=delete retention.ms=9", false),
+            ("cleanup.policy=delete retention.ms=50", true),
+            ("cleanup.policy=compact retention.ms=5", true),
+            ("", true),
+        ] {
+            let mut expiry = Expiry::new(&configs("cleanup.policy=delete retention.ms=5"), 100).with_source(&configs(source));
+            expiry.add(80, 1);
+
+            assert_eq!(expiry.loss("t").is_some(), is_loss, "{source}");
         }
     }
 

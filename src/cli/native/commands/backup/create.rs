@@ -11,15 +11,15 @@ use super::{BucketArgs, Contents, count_if_included};
 use crate::connection::{ConnectionArgs, with_io_thread};
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
-use crate::interrupt::stop_on_interrupt;
 use crate::output::Output;
 use crate::progress::PercentBar;
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use crate::{display, note};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_model::plural;
-use logbus_transfer::backup::{self, CreateOptions, CreateReport, Target};
+use logbus_transfer::backup::{self, CreateOptions, CreateReport, FailedWrite, Target};
 
 /// Back up topics with their configs, group offsets, ACLs and schemas
 #[derive(Debug, clap::Args)]
@@ -73,11 +73,12 @@ impl Args {
             registry: if self.contents.no_schemas { None } else { self.registry.client(&self.connect)? },
             bytes_per_second: self.byte_rate,
         };
+
+        let interrupt = Interrupt::listen()?;
         let backup = async {
-            let stop = stop_on_interrupt();
             let bar = PercentBar::new("backing up");
             let on_progress = &mut |done, total| bar.show(done, total);
-            backup::create_at(&cluster, target, &options, &self.groups, &stop, on_progress).await
+            backup::create_at(&cluster, target, &options, &self.groups, interrupt.flag(), on_progress).await
         };
         self.show(&with_io_thread(|runtime| runtime.block_on(backup))??)
     }
@@ -97,6 +98,15 @@ impl Args {
     }
 
     fn show(&self, report: &CreateReport) -> Result<Exit, CliError> {
+        if let Some(FailedWrite { error, records }) = &report.failed_write {
+            let records = plural(display::grouped(*records), "record");
+            let extent = match self.is_stream() {
+                true => format!("the stream ends after {records}, and cannot be restored"),
+                false => format!("the backup keeps {records} of this run, and the same command resumes there"),
+            };
+            return Err(CliError::from(error.clone()).with_details(vec![extent]).with_exit(Exit::Partly));
+        }
+
         let names = || report.topics.iter().map(|topic| topic.topic.clone()).collect();
         let reporter = Reporter::new(&self.output);
         let mut reporter = if self.is_stream() { reporter.on_stderr() } else { reporter };
@@ -104,7 +114,7 @@ impl Args {
         if self.output.is_table() {
             reporter.print(&summary(report))?;
         }
-        note::warn(&report.warnings);
+        note::warnings(&report.warnings);
         reporter.add_all("the backup is incomplete", &report.shortfalls);
         let exit = reporter.finish()?;
         if report.complete || exit != Exit::Done {

@@ -4,11 +4,12 @@ use serde::Serialize;
 
 use super::{Source, count_if_included};
 use crate::error::{CliError, Exit};
-use crate::output::{Output, print_out};
+use crate::output::Output;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use crate::{display, note};
-use logbus_client::shortfall::{Shortfall, facts};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_model::plural;
 use logbus_transfer::backup::{Backup, Manifest, Run, TopicStatus};
 
@@ -17,7 +18,9 @@ use logbus_transfer::backup::{Backup, Manifest, Run, TopicStatus};
 #[command(after_help = "\
 Examples:
   logbus backup list nightly
-  logbus backup list nightly --runs")]
+  logbus backup list nightly --runs
+
+The exit code is 4 if the backup is incomplete.")]
 pub(crate) struct Args {
     #[command(flatten)]
     source: Source,
@@ -50,6 +53,8 @@ struct TopicSummary<'a> {
     missed_offsets: i64,
     pruned_records: i64,
     groups: Vec<&'a str>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    superseded: bool,
     #[serde(flatten)]
     status: TopicStatus,
 }
@@ -58,19 +63,27 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let backup = self.source.open(Backup::open_at, None)?;
         let summary = Summary::of(backup.manifest());
+        let mut reporter = Reporter::new(&self.output);
         if self.runs {
             let names = || summary.runs.iter().map(|run| display::rfc3339(run.started_ms)).collect();
-            self.output.show("backup-runs", summary.runs, names, |_, style| runs_table(summary.runs, style))?;
+            reporter.show("backup-runs", summary.runs, names, |_, style| runs_table(summary.runs, style))?;
         } else {
-            self.output.show("backup", &summary, || summary.names(), |wide, style| summary.table(wide, style))?;
+            reporter.show("backup", &summary, || summary.names(), |wide, style| summary.table(wide, style))?;
         }
         if self.output.is_table() && !self.output.is_arranged() {
-            print_out(&summary.footer())?;
+            reporter.print(&summary.footer())?;
         }
-        note::warn(&backup.manifest().unfinished(&|_| true));
-        note::warn(&backup.manifest().warnings(&|_| true));
-        note::warn(&facts(&summary.shortfalls));
-        Ok(Exit::Done)
+
+        let manifest = backup.manifest();
+        note::warnings(&manifest.warnings(&|_| true));
+        let mut unfinished = manifest.unfinished(&|_| true);
+        if unfinished.is_empty() && !manifest.has_last_run_finished() {
+            unfinished.push("the last run of the backup did not finish".to_owned());
+        }
+        let hint = "unless a run is still going on, run `logbus backup create` again";
+        let unfinished = unfinished.into_iter().map(|fact| Shortfall::new(Part::Records, fact, hint));
+        reporter.add_all("the backup is incomplete", &Vec::from_iter(unfinished.chain(summary.shortfalls.clone())));
+        reporter.finish()
     }
 }
 
@@ -85,6 +98,7 @@ impl Summary<'_> {
             missed_offsets: topic.missed_offsets(),
             pruned_records: topic.pruned_records(),
             groups: topic.groups().collect(),
+            superseded: topic.superseded,
             status: manifest.status(name, topic),
         });
         Summary {
@@ -144,8 +158,9 @@ impl Summary<'_> {
 
     fn footer(&self) -> String {
         // A backup is only as recent as its oldest topic.
-        let oldest_ms = self.topics.iter().filter_map(|topic| topic.status.complete_as_of_ms).min();
-        let as_of_ms = oldest_ms.filter(|_| self.complete).or(self.runs.last().map(|run| run.started_ms));
+        let current = self.topics.iter().filter(|topic| !topic.superseded);
+        let oldest_ms = current.filter_map(|topic| topic.status.complete_as_of_ms).min();
+        let as_of_ms = oldest_ms.or(self.runs.last().map(|run| run.started_ms));
         format!(
             "{}, {} and {}\n{} backup of cluster {} as of {}\n",
             self.totals(),
@@ -160,8 +175,9 @@ impl Summary<'_> {
 
 const fn state(topic: &TopicSummary<'_>) -> &'static str {
     match (topic.status.complete, topic.status.stale) {
+        _ if topic.superseded => "superseded",
         (false, _) => "INCOMPLETE",
-        _ if topic.missed_offsets > 0 => "GAPS",
+        _ if topic.missed_offsets > 0 || topic.status.may_lack_tombstones => "GAPS",
         (true, true) => "stale",
         (true, false) => "complete",
     }

@@ -7,13 +7,13 @@ use crate::commands::groups::translated;
 use crate::connection::{ConnectionArgs, block_on};
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
-use crate::interrupt::stop_on_interrupt;
 use crate::output::{Output, print_out};
 use crate::progress::PercentBar;
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use crate::{display, note};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, Topics};
 use logbus_model::{SuggestedCommand, plural};
@@ -51,7 +51,7 @@ pub(crate) struct Args {
     /// Set a config of new topics, or remove it with NAME=; may be repeated
     #[arg(short, long = "config", value_name = "NAME=VALUE", value_parser = crate::commands::configs::parse_pair)]
     configs: Vec<(String, String)>,
-    /// Accept topics whose backup did not finish or lacks records
+    /// Accept topics whose backup did not finish or lacks records, or that will delete restored records
     #[arg(long)]
     allow_incomplete: bool,
     /// Maximum bytes per second, such as 50MB
@@ -99,14 +99,15 @@ impl Args {
             let bar = PercentBar::new("verifying");
             let restore = Restore::plan(&cluster, &backup, &options, &mut |done, total| bar.show(done, total)).await?;
             drop(bar);
-            restore.check_retention(self.command_without_retention())?;
-            note::warn(&crate::follow_up::for_destination(&restore.report().warnings));
+            restore.check_retention(&|configs| self.command_without(configs))?;
+            crate::follow_up::warn_for_destination(&restore.report().warnings);
             if !self.execute {
                 return Ok(restore.report().clone());
             }
-            let stop = stop_on_interrupt();
+
+            let interrupt = Interrupt::listen()?;
             let bar = PercentBar::new("restoring");
-            restore.execute(&stop, &mut |done, total| bar.show(done, total)).await
+            Ok::<_, CliError>(restore.execute(interrupt.flag(), &mut |done, total| bar.show(done, total)).await?)
         })??;
         self.show(&cluster, &report)
     }
@@ -131,10 +132,10 @@ impl Args {
         })
     }
 
-    /// Returns this command without its `retention.ms`. The connection options are added when a hint is printed.
-    fn command_without_retention(&self) -> SuggestedCommand {
+    /// Returns this command without some of its configs. The connection options are added when a hint is printed.
+    fn command_without(&self, left_out: &[&str]) -> SuggestedCommand {
         let contents = &self.contents;
-        let configs = self.configs.iter().filter(|(name, _)| name != "retention.ms");
+        let configs = self.configs.iter().filter(|(name, _)| !left_out.contains(&name.as_str()));
         let mut options = Vec::new();
         options.extend(contents.topics.iter().map(|pattern| ("--topic", pattern.clone())));
         options.extend(contents.exclude.iter().map(|pattern| ("--exclude", pattern.clone())));
@@ -175,9 +176,7 @@ impl Args {
             print_out(&format!("{groups}{acls}{registry}{}", summary(report)))?;
         }
         let exit = reporter.finish()?;
-        let exit = translated::report_problems(cluster, &report.groups)?.or(exit);
-        // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
-        Ok(if self.execute || self.dry_run { exit } else { Exit::Done })
+        Ok(translated::report_problems(cluster, &report.groups)?.or(exit))
     }
 }
 

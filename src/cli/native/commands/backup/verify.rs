@@ -44,7 +44,7 @@ impl Args {
             |_| format!("all checksums match: {}\n", summary.totals()),
             |wide, style| summary.table(wide, style),
         )?;
-        note::warn(&backup.manifest().warnings(&|_| true));
+        note::warnings(&backup.manifest().warnings(&|_| true));
         reporter.add_all("the backup is incomplete", &summary.shortfalls);
         let exit = reporter.finish()?;
         let error = match backup.manifest().unfinished(&|_| true).split_first() {

@@ -16,6 +16,7 @@ use logbus_mirror::StateLock;
 use logbus_model::TimestampMs;
 use logbus_registry::{RegistryClient, URL_CONFIG};
 use logbus_transfer::copy::{Filter, Job, Options, Partitioning, Resume, Route, Until};
+use logbus_transfer::time_range::{EmptyRange, TimeRange};
 use logbus_transfer::transfer::{IdConflict, SchemaTransfer};
 
 /// The heading of the options that few copies need.
@@ -155,7 +156,7 @@ impl Common {
         let regex = self.key_regex.as_ref().map(|(text, _)| text);
         let headers = BTreeSet::from_iter(&self.headers);
         let mut options = Options {
-            on_warning: Some(|warning| note::warn(&[warning.to_owned()])),
+            on_notice: Some(super::report::print_notice),
             filter: serde_json::json!([self.key, regex, headers, self.until]).to_string(),
             since: self.since.as_ref().map(|since| since.text.clone()),
             keeps_codec: self.compression.is_none() && destination.get("compression.type").is_none(),
@@ -187,7 +188,7 @@ impl Common {
                 let hint = "pass both --schema-registry and --to-schema-registry";
                 return Err(CliError::usage("schemas can only move between two registries").with_hint(hint));
             }
-            None => options.warns_about_schemas = !is_same_cluster(&job.source, &job.destination)?,
+            None => options.strands_schemas = !is_same_cluster(&job.source, &job.destination)?,
         }
         Ok(options)
     }
@@ -200,6 +201,9 @@ impl Common {
         resume: Resume,
         is_read_only: bool,
     ) -> Result<(Job, Options), CliError> {
+        TimeRange::new(self.since.as_ref().map(|since| since.ms), self.until)
+            .map_err(|error| CliError::usage(error.to_string()).with_hint(EmptyRange::HINT))?;
+
         let (config, properties) = self.connect.settings()?;
         self.since.iter().map(|since| since.ms).chain(self.until).for_each(|ms| note::time(ms, self.dry_run));
         if let Resume::Group(group) = &resume {

@@ -54,7 +54,7 @@ impl FailoverArgs {
         let page = |wide| format!("{}\n{}", table(&result, wide, Style::Human).render(), self.summary(&result));
         let mut reporter = Reporter::new(&self.output);
         reporter.show_pages("failover", &result, names, page, |wide, style| table(&result, wide, style))?;
-        note::warn(&result.warnings);
+        note::warnings(&result.warnings);
         reporter.add_all("the standby may lack more than the latest records", &result.shortfalls);
         reporter.finish()
     }

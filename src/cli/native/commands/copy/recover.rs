@@ -5,9 +5,8 @@ use super::common::Common;
 use super::report;
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
-use crate::interrupt::stop_on_interrupt;
-use crate::note;
 use crate::output::print_out;
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_mirror::{Plan, copy_once};
 use logbus_transfer::copy::{Job, Partitioning, Route};
 
@@ -55,12 +54,12 @@ impl RecoverArgs {
         let plan = self.plan()?;
         let output = &self.common.output;
         let _lock = self.common.lock(plan.has_pattern())?;
+        let interrupt = Interrupt::listen()?;
         let (preflight, finished) = block_on(async {
-            let preflight = plan.preflight().await?;
-            note::warn(&crate::follow_up::for_destination(&preflight.warnings));
+            let preflight = super::preflight(&plan, &interrupt).await?;
             let bar = Bar::new();
             let finished =
-                copy_once(&plan, &preflight, &stop_on_interrupt(), &mut |progress| bar.show(&progress)).await;
+                copy_once(&plan, &preflight, interrupt.flag(), &mut |progress| bar.show(&progress)).await;
             bar.finish();
             Ok::<_, CliError>((preflight, finished?))
         })??;

@@ -7,10 +7,11 @@ use super::common::Common;
 use super::report;
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
-use crate::interrupt::stop_on_interrupt;
+use crate::note;
 use crate::reporter::Reporter;
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::shortfall::{Part, Shortfall};
-use logbus_model::{SuggestedCommand, plural};
+use logbus_model::{SuggestedCommand, Warning, plural};
 use logbus_records::ORIGIN_HEADERS;
 use logbus_transfer::copy::{self, Job, Options, Outcome, Partitioning, Resume, Route};
 
@@ -60,15 +61,18 @@ impl RedriveArgs {
         // A redrive loses nothing when the time of --since moves, because it keeps the records that it skips.
         options.since = None;
         options.origin_headers = origins;
+        // The rehearsal finds them before anything is sent.
+        options.requires_schemas = true;
 
         let _lock = self.common.lock(false)?;
         let bar = Bar::new();
+        let interrupt = Interrupt::listen()?;
         let outcome = block_on(async {
-            let stop = stop_on_interrupt();
+            let stop = interrupt.flag();
             if !job.dry_run {
-                refuse_expired(&rehearse(&job, &options, &stop).await?)?;
+                refuse_expired(&rehearse(&job, &options, stop).await?)?;
             }
-            Ok::<_, CliError>(copy::run_with(&job, &options, &stop, &mut |progress| bar.show(&progress)).await?)
+            Ok::<_, CliError>(copy::run_with(&job, &options, stop, &mut |progress| bar.show(&progress)).await?)
         })?;
         bar.finish();
         let outcome = outcome?;
@@ -79,7 +83,7 @@ impl RedriveArgs {
         let mut reporter = Reporter::new(&self.common.output);
         report::show_one(&mut reporter, &job, &outcome)?;
         for doubt in outcome.expiries.iter().filter_map(|(topic, expiry)| expiry.doubt(topic)) {
-            note!("note: {doubt}");
+            note::warning(&Warning::observation(doubt));
         }
         reporter.add_all("the redrive is incomplete", &outcome.shortfalls());
         if !outcome.report.interrupted {
@@ -94,7 +98,7 @@ async fn rehearse(job: &Job, options: &Options, stop: &AtomicBool) -> Result<Out
     let job = Job { dry_run: true, ..job.clone() };
     let mut options = options.clone();
     options.schemas = None;
-    options.on_warning = None;
+    options.on_notice = None;
 
     Ok(copy::run_with(&job, &options, stop, &mut |_| {}).await?)
 }
@@ -104,7 +108,7 @@ fn refuse_expired(outcome: &Outcome) -> Result<(), CliError> {
     let mut facts = Vec::new();
     let mut steps = String::new();
     for (topic, expiry) in &outcome.expiries {
-        let Some((fact, retention_ms)) = expiry.fact(topic).zip(expiry.retention_ms()) else { continue };
+        let Some((fact, retention_ms)) = expiry.loss(topic).zip(expiry.retention_ms()) else { continue };
         // This gives the consumers as much time for the oldest record as they have for a new one.
         let days = expiry.max_age_ms().saturating_add(retention_ms).unsigned_abs().div_ceil(DAY_MS);
         let raise = SuggestedCommand::new("configs set").option("--topic", topic).arg(format!("retention.ms={days}d"));

@@ -13,11 +13,12 @@ use crate::output::Output;
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_cli_common::terminal::line_for_err;
 use logbus_client::shortfall::facts;
 use logbus_mirror::{Finished, Plan, Preflight};
 use logbus_model::{format, plural};
 use logbus_transfer::bounded::Omission;
-use logbus_transfer::copy::{Job, Outcome, Report, Resume, Translation, Until};
+use logbus_transfer::copy::{Job, Notice, Outcome, Report, Resume, Translation, Until};
 
 /// The structured output for one topic.
 #[derive(Serialize)]
@@ -129,7 +130,7 @@ pub(super) fn finish(
     reporter.add_all(headline, &finished.shortfalls());
     let mut exit = reporter.finish()?.or(remarks(&plan.template, outcomes));
     if let Some(translation) = &finished.translation {
-        note::warn(&translation.warnings);
+        note::warnings(&translation.warnings);
         exit = exit.or(translated::report_problems(&plan.template.destination, &translation.groups)?);
     }
     let is_partial = plan.has_pattern() && !finished.failures.is_empty();
@@ -146,7 +147,7 @@ pub(super) fn finish(
 /// Prints the expected losses of the copies, and how to resume them. Returns the exit code for that.
 pub(super) fn remarks(job: &Job, outcomes: &[Outcome]) -> Exit {
     for outcome in outcomes {
-        note::warn(&outcome.remarks.deleted.iter().map(Omission::to_string).collect::<Vec<_>>());
+        outcome.remarks.all_warnings().for_each(|warning| note::warning(&warning));
     }
     if !outcomes.iter().any(|outcome| outcome.report.interrupted) {
         return Exit::Done;
@@ -156,7 +157,18 @@ pub(super) fn remarks(job: &Job, outcomes: &[Outcome]) -> Exit {
         Resume::File(path) => note!("run the same command again to resume from {}", path.display()),
         Resume::Group(group) => note!("run the same command again to resume from the offsets of group {group}"),
     }
-    Exit::Partly
+
+    // A signal is the only way to end a copy that follows without a limit.
+    if job.until == Until::Never && job.limit.is_none() { Exit::Done } else { Exit::Partly }
+}
+
+/// Prints an event of a running copy.
+pub(super) fn print_notice(notice: Notice) {
+    match notice {
+        Notice::Info(text) => note!("{}", line_for_err(&text)),
+        Notice::Warning(warning) => note::warning(&warning),
+        Notice::Shortfall(fact) => CliError::failed(fact).print(),
+    }
 }
 
 fn summary(outcome: &Outcome, dry_run: bool) -> String {

@@ -8,11 +8,11 @@ use parking_lot::Mutex;
 use tokio::net::TcpListener;
 
 use super::{metrics, report};
-use crate::interrupt::stop_on_interrupt;
 use crate::note;
-use logbus_cli_common::terminal::line_for_err;
-use logbus_mirror::{Finished, Notice, Plan, Preflight, Status, follow};
-use logbus_model::{TimestampMs, format};
+use logbus_cli_common::interrupt::Interrupt;
+use logbus_mirror::{Finished, Plan, Preflight, Status, follow};
+use logbus_model::{TimestampMs, Warning, format};
+use logbus_transfer::copy::Notice;
 
 const TICK: Duration = Duration::from_millis(250);
 /// Time after the start at which the first summary is printed.
@@ -25,14 +25,16 @@ pub(super) async fn run(
     preflight: &Preflight,
     interval: Duration,
     listener: Option<TcpListener>,
+    interrupt: &Interrupt,
 ) -> Finished {
+    preflight.shortfalls().into_iter().for_each(|each| report::print_notice(Notice::Shortfall(each.fact)));
     report::changes(preflight, plan.template.dry_run).for_each(|line| note!("{line}"));
     let status = Arc::new(Mutex::new(Status::default()));
     if let Some(listener) = listener {
         metrics::serve(listener, Arc::clone(&status));
     }
     let finished = tokio::select! {
-        finished = follow(plan.clone(), preflight, interval, Arc::clone(&status), stop_on_interrupt()) => finished,
+        finished = follow(plan.clone(), preflight, interval, Arc::clone(&status), Arc::clone(interrupt.flag())) => finished,
         never = narrate(&status, interval) => match never {},
     };
     print_notices(&status);
@@ -41,12 +43,7 @@ pub(super) async fn run(
 
 fn print_notices(status: &Mutex<Status>) {
     let notices = std::mem::take(&mut status.lock().notices);
-    for notice in notices {
-        match notice {
-            Notice::Info(text) => note!("{}", line_for_err(&text)),
-            Notice::Warning(text) => note::warn(&[text]),
-        }
-    }
+    notices.into_iter().for_each(report::print_notice);
 }
 
 /// Prints events as they happen, and a summary at each interval unless the standby is idle and caught up.
@@ -60,7 +57,7 @@ async fn narrate(status: &Mutex<Status>, interval: Duration) -> Infallible {
         let (status, now) = (status.lock(), Instant::now());
         match (status.outage(), outage_start) {
             (Some(cause), None) => {
-                note::warn(&[format!("waiting for {cause}")]);
+                note::warning(&Warning::retry(format!("waiting for {cause}")));
                 outage_start = Some(now);
             }
             (None, Some(start)) => {

@@ -13,11 +13,11 @@ use super::super::snapshot::Snapshot;
 use super::super::writer::{Output, Writer};
 use super::TopicReport;
 use crate::bounded::{Omission, Outage};
-use crate::fetch::Chunk;
+use crate::fetch::{Batch, Chunk};
 use crate::transfer::{SourceReader, preflight};
 use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, ClientError, Cluster};
-use logbus_model::{CollectRows as _, TimestampMs};
+use logbus_model::CollectRows as _;
 use logbus_ops::{OpsError, Result};
 
 /// The part of a run that reads records.
@@ -39,7 +39,7 @@ impl Transfer {
     /// Starts the writer, for a manifest that already has this run.
     pub(super) fn start(output: Output, mut manifest: Manifest, snapshot: Snapshot, names: Vec<String>) -> Transfer {
         let remaining = remaining_offsets(&names, &snapshot);
-        remaining.iter().filter(|(_, offsets)| **offsets == 0).for_each(|(name, _)| finish_topic(&mut manifest, name));
+        remaining.iter().filter(|(_, offsets)| **offsets == 0).for_each(|(name, _)| finish_topic(&mut manifest, &snapshot, name));
 
         // A checkpoint rewrites the manifest, whose size grows with the number of partitions.
         let checkpoint_interval = match &output {
@@ -126,7 +126,7 @@ impl Transfer {
                     }
                 }
                 pace.add(chunk.batches.iter().map(|batch| batch.bytes.len()).sum());
-                self.check_tombstones(&chunk.at);
+                self.check_tombstones(cluster, &chunk).await;
                 if let Some(shortfall) = self.snapshot.missing_schemas.check(&chunk) {
                     self.add_shortfall(shortfall);
                 }
@@ -180,12 +180,16 @@ impl Transfer {
         }
     }
 
-    /// Marks a topic whose next records were fetched too late. A restore would bring back the saved value of a key
-    /// whose tombstone the cleaner has removed.
-    fn check_tombstones(&mut self, at: &At) {
-        let is_late = self.snapshot.tombstone_deadlines.get(&at.0).is_some_and(|&ms| TimestampMs::now().0 > ms);
-        if is_late
-            && self.manifest.partition_mut(at).is_some_and(|partition| partition.records > 0)
+    /// Marks a topic that the cleaner has overtaken during the run. A restore would bring back the saved value of a key
+    /// whose tombstone it has removed.
+    async fn check_tombstones(&mut self, cluster: &Cluster, chunk: &Chunk) {
+        let Chunk { at, offsets, batches, was_deleted, .. } = chunk;
+        let Some(compacted) = self.snapshot.compacted.get(&at.0) else { return };
+        let has_holes = !was_deleted && batches.iter().map(Batch::record_count).sum::<i64>() < offsets.end - offsets.start;
+
+        if has_holes
+            && self.manifest.partition(at).is_some_and(|partition| partition.records > 0)
+            && compacted.may_lack_tombstones(cluster, at, offsets.clone()).await
             && let Some(progress) = self.manifest.topics.get_mut(&at.0).and_then(|topic| topic.progress.as_mut())
         {
             progress.may_lack_tombstones = true;
@@ -221,7 +225,7 @@ impl Transfer {
         if let Some(remaining) = self.remaining.get_mut(&chunk.at.0) {
             *remaining = remaining.saturating_sub(chunk.offsets.end.abs_diff(chunk.offsets.start));
             if *remaining == 0 {
-                finish_topic(&mut self.manifest, &chunk.at.0);
+                finish_topic(&mut self.manifest, &self.snapshot, &chunk.at.0);
             }
         }
     }
@@ -245,9 +249,13 @@ fn remaining_offsets(names: &[String], snapshot: &Snapshot) -> BTreeMap<String, 
 }
 
 /// Records that the current run has reached the end of a topic, which then stays complete if the run is killed.
-fn finish_topic(manifest: &mut Manifest, name: &str) {
+fn finish_topic(manifest: &mut Manifest, snapshot: &Snapshot, name: &str) {
     let progress = manifest.topics.get_mut(name).and_then(|topic| topic.progress.as_mut());
-    if let (Some(progress), Some(run)) = (progress, manifest.runs.last()) {
-        progress.finish(run.started_ms);
-    }
+    let (Some(progress), Some(run)) = (progress, manifest.runs.last()) else { return };
+
+    let as_of_ms = match snapshot.held_back.get(name) {
+        Some(before_ms) => before_ms.map(|ms| ms.min(run.started_ms)).max(progress.complete_as_of_ms),
+        None => Some(run.started_ms),
+    };
+    progress.finish(as_of_ms);
 }

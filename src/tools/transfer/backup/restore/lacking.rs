@@ -6,6 +6,7 @@ use super::super::manifest::{Manifest, Topic};
 use super::super::name_topics;
 use super::RestoreOptions;
 use super::target::TargetTopic;
+use crate::transfer::preflight::has_policy;
 use logbus_client::glob_matches;
 use logbus_client::shortfall::{Part, Shortfall};
 use logbus_model::{format, plural};
@@ -50,11 +51,14 @@ pub(super) fn missing_records(
     before_ms: Option<i64>,
 ) -> Vec<Shortfall> {
     let mut found = Vec::from_iter(before_ms.and_then(|before_ms| after_last_run(manifest, targets, before_ms)));
+    found.extend(manifest.lacking_tombstones(&|name, _| targets.contains_key(name)));
+
     for (name, target) in targets {
         let stored = &manifest.topics[name];
         found.extend(holes(name, stored, target));
-        found.extend(target.compacted_records(stored));
         if let Some(before_ms) = before_ms {
+            found.extend(out_of_order(name, target));
+            found.extend(compacted_away(name, stored, target));
             found.extend(pruned(name, stored, target));
             found.extend(earlier_logs(manifest, name, targets, before_ms));
         }
@@ -89,6 +93,25 @@ fn holes(name: &str, stored: &Topic, target: &TargetTopic) -> Option<Shortfall> 
     let offsets = plural(format::grouped(count), "offset");
     let fact = format!("the backup of {name} lacks {offsets} that the source deleted between runs");
     (count > 0).then(|| Shortfall::new(Part::Records, fact, "--allow-incomplete accepts the gap").in_topic(name))
+}
+
+/// Reports the records from before the point in time that follow a newer one.
+fn out_of_order(name: &str, target: &TargetTopic) -> Option<Shortfall> {
+    let late: i64 = target.partitions.iter().map(|partition| partition.survey.late_records).sum();
+    let records = plural(format::grouped(late), "older record");
+    let fact = format!("the timestamps of {name} are out of order: --until also leaves out at least {records}");
+    let hint = "restore the whole topic under another name, and select from it with `logbus copy --until`; \
+                --allow-incomplete accepts the loss";
+    (late > 0).then(|| Shortfall::new(Part::Records, fact, hint).in_topic(name))
+}
+
+/// Reports a compacted topic that lacks offsets before the point in time. Later values may have replaced them.
+fn compacted_away(name: &str, stored: &Topic, target: &TargetTopic) -> Option<Shortfall> {
+    let has_holes = target.partitions.iter().any(|each| each.survey.end_offset.is_some_and(|end| each.survey.records < end));
+    let is_compacted = has_policy(&stored.source_configs().effective(), "compact");
+    let fact = format!("{name} is compacted, so --until lacks any key whose earlier value was removed before the backup ran");
+    (has_holes && is_compacted)
+        .then(|| Shortfall::new(Part::Records, fact, "--allow-incomplete accepts that").in_topic(name))
 }
 
 /// Reports a point in time that lies before all records that pruning has left.

@@ -8,6 +8,9 @@ use crate::transfer::preflight::Configs;
 use crate::transfer::{Expiry, Fingerprint, OffsetMap, SizeExpiry, Translated, fingerprint};
 use logbus_wire::batch::BatchError;
 
+/// Producers' clocks and batches reorder timestamps by up to this. Such a record reached the log after the point in time.
+const MAX_SKEW_MS: i64 = 60_000;
+
 /// The facts about one partition's records that a restore needs in advance.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
@@ -26,7 +29,7 @@ pub(super) struct Survey {
     pub(super) records: i64,
     /// The largest timestamp of the oldest batch.
     pub(super) oldest_ms: Option<i64>,
-    /// A lower bound of the records that are older than the point in time, but follow a newer record.
+    /// A lower bound of the records that are clearly older than the point in time, but follow a newer record.
     pub(super) late_records: i64,
     /// The records that the target deletes for their age.
     pub(super) too_old: Expiry,
@@ -40,8 +43,8 @@ impl Survey {
     }
 
     /// Also counts the records that a topic with these configs deletes.
-    pub(super) fn with_retention(self, configs: &Configs, now_ms: i64) -> Survey {
-        Survey { too_old: Expiry::new(configs, now_ms), too_many: SizeExpiry::new(configs), ..self }
+    pub(super) fn with_retention(self, configs: &Configs, source: &Configs, now_ms: i64) -> Survey {
+        Survey { too_old: Expiry::new(configs, now_ms).with_source(source), too_many: SizeExpiry::new(configs), ..self }
     }
 
     /// Accounts for the partition's next batch.
@@ -62,8 +65,9 @@ impl Survey {
     fn number(&mut self, batch: &Batch, scratch: &mut Vec<u8>) -> Result<(), BatchError> {
         let newest = batch.header.max_timestamp.0;
         let is_too_new = |timestamp: i64| self.before_ms.is_some_and(|before| timestamp >= before);
+        let is_late = |timestamp: i64| !is_too_new(timestamp.saturating_add(MAX_SKEW_MS));
         if self.end_offset.is_some() {
-            self.late_records += if is_too_new(newest) { 0 } else { batch.record_count() };
+            self.late_records += if is_late(newest) { batch.record_count() } else { 0 };
             return Ok(());
         }
         if newest >= 0 && !is_too_new(newest) {
@@ -83,7 +87,7 @@ impl Survey {
             let record = record?;
             if self.end_offset.is_some() || is_too_new(record.timestamp.0) {
                 self.end_offset.get_or_insert(record.offset.0);
-                self.late_records += i64::from(!is_too_new(record.timestamp.0));
+                self.late_records += i64::from(is_late(record.timestamp.0));
                 continue;
             }
             if self.pending.first().is_some_and(|&offset| offset <= record.offset.0) {

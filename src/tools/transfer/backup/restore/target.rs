@@ -9,9 +9,8 @@ use super::{RestoreOptions, RestoredTopic};
 use crate::fetch;
 use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, max_message_bytes};
 use crate::transfer::{Expiry, ProducerState, fingerprint};
-use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, Cluster, OffsetAt};
-use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs, format, plural};
+use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs, Warning, format, plural};
 use logbus_ops::configs::{Change, Resource};
 use logbus_ops::topics::{self, DescribedTopic, NewTopic};
 use logbus_ops::{OpsError, Result};
@@ -84,6 +83,7 @@ pub(super) async fn inspect(
         target.is_beside_original = is_source_cluster && name != stored.replaced.as_ref().unwrap_or(from);
 
         let configs = target.configs_for_restored_records();
+        let source = target.source_configs(stored);
         for (index, partition) in (0..).zip(&stored.partitions) {
             let [start, end] =
                 [&starts, &ends].map(|offsets| offsets.get(&(name.clone(), index)).copied().unwrap_or(0));
@@ -95,7 +95,7 @@ pub(super) async fn inspect(
                 .collect();
             let probe = (end.min(partition.records) - 1, !target.replaces_timestamps);
             let survey =
-                Survey::new(options.before_ms, offsets, Some(probe)).with_retention(&configs, TimestampMs::now().0);
+                Survey::new(options.before_ms, offsets, Some(probe)).with_retention(&configs, &source, TimestampMs::now().0);
             target.partitions.push(TargetPartition { survey, start, end, producer: None });
         }
         targets.insert(from.clone(), target);
@@ -297,7 +297,7 @@ impl TargetTopic {
         }
     }
 
-    pub(super) fn warnings(&self, stored: &Topic) -> Vec<String> {
+    pub(super) fn warnings(&self, stored: &Topic) -> Vec<Warning> {
         let name = &self.name;
         let mut risks = self.expiries();
         for risk in self.differences(stored) {
@@ -306,29 +306,50 @@ impl TargetTopic {
             }
         }
 
-        let mut warnings = Vec::from_iter(risks.iter().map(|risk| self.describe(risk)));
+        // A loss is refused unless the user has allowed it.
+        let mut warnings = Vec::from_iter(risks.iter().map(|risk| Warning::effect(self.describe(risk))));
         warnings.extend(self.unknown_configs.iter().map(|config| preflight::unknown_config(config, name)));
         if self.extra_partitions > 0 {
-            warnings.push(format!("topic {name} has more partitions than its backup, so keys map to other partitions"));
-        }
-
-        let late: i64 = self.partitions.iter().map(|partition| partition.survey.late_records).sum();
-        if late > 0 {
-            let records = plural(format::grouped(late), "older record");
-            warnings
-                .push(format!("the timestamps of {name} are out of order: --until also leaves out at least {records}"));
-        }
-        let is_cut = self.partitions.iter().map(|partition| partition.survey.records).sum::<i64>() < stored.records();
-        if is_cut && preflight::has_policy(&stored.source_configs().effective(), "compact") {
-            warnings.push(format!(
-                "{name} is compacted, so --until lacks any key whose earlier value was removed before the backup ran"
-            ));
+            let text = format!("topic {name} has more partitions than its backup, so keys map to other partitions");
+            warnings.push(Warning::observation(text));
         }
         if stored.pruned_records() > 0 {
             let records = plural(format::grouped(stored.pruned_records()), "older record");
-            warnings.push(format!("the backup of {name} lacks {records} that `backup prune` removed"));
+            warnings.push(Warning::observation(format!("the backup of {name} lacks {records} that `backup prune` removed")));
         }
         warnings
+    }
+
+    /// Returns whether any restored record is young enough to stay.
+    pub(super) fn keeps_some(&self) -> bool {
+        self.partitions.iter().any(|each| each.survey.too_old.records() < each.survey.records.unsigned_abs())
+    }
+
+    /// Returns the ways in which the topic would delete records that its source keeps, or all that it gets. In a
+    /// recovery, it may delete all if the source has too.
+    pub(super) fn losses(&self, stored: &Topic, is_recovery: bool) -> Vec<Risk> {
+        if self.partitions.iter().all(|each| each.end >= each.survey.records) {
+            return Vec::new();
+        }
+
+        let was_emptied = stored.partitions.iter().all(|each| each.records == 0 || each.deleted_in_source);
+        let loses_all = !self.keeps_some() && !(is_recovery && was_emptied);
+        let source = self.source_configs(stored);
+        let is_smaller = |own: i64| preflight::retention_bytes(&source).is_none_or(|kept| own < kept);
+
+        let mut risks = self.expiries();
+        risks.retain(|risk| match risk.is_about_age() {
+            true => loses_all || self.too_old().loss(&self.name).is_some(),
+            false => preflight::retention_bytes(&self.effective).is_some_and(is_smaller),
+        });
+        // A new topic is compacted only if `--config` says so.
+        risks.extend(self.differences(stored).into_iter().filter(|risk| risk.loses_records && !self.takes_configs()));
+        risks
+    }
+
+    /// Returns the effective configs of the source. An old backup has only its overrides.
+    fn source_configs(&self, stored: &Topic) -> Configs {
+        self.effective.clone().into_iter().chain(stored.source_configs().effective()).to_map()
     }
 
     /// Returns whether the restore sets the topic's configs. A topic that existed before keeps its own.
@@ -347,7 +368,7 @@ impl TargetTopic {
     }
 
     /// Returns the records that the topic deletes for their age.
-    pub(super) fn too_old(&self) -> Expiry {
+    fn too_old(&self) -> Expiry {
         self.partitions.iter().map(|partition| partition.survey.too_old).reduce(Expiry::merge).unwrap_or_default()
     }
 
@@ -377,18 +398,6 @@ impl TargetTopic {
             configs.remove("message.timestamp.type");
         }
         preflight::risks(&self.name, &stored.source_configs().effective(), &configs, Contents::default())
-    }
-
-    /// Returns a shortfall if a topic that existed before is compacted, although its source was not.
-    pub(super) fn compacted_records(&self, stored: &Topic) -> Option<Shortfall> {
-        let is_compacted = |configs: &Configs| preflight::has_policy(configs, "compact");
-        let source = stored.source_configs().effective();
-        let is_added = is_compacted(&self.effective) && source.contains_key("cleanup.policy") && !is_compacted(&source);
-
-        let fact = format!("the cleanup.policy of topic {} deletes restored records", self.name);
-        let hint = "change that config before the restore, or restore into a new topic with --rename; \
-                    --allow-incomplete accepts the loss";
-        (is_added && !self.takes_configs()).then(|| Shortfall::new(Part::Records, fact, hint).in_topic(&self.name))
     }
 
     fn describe(&self, risk: &Risk) -> String {

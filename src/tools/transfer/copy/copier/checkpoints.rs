@@ -3,20 +3,21 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::{Copier, Result};
-use crate::copy::state::{self, Checkpoint};
+use crate::copy::state::{self, Checkpoint, Resume};
 use crate::fetch;
-use crate::transfer::{Position, TopicIdentity, describe_truncations, find_truncations};
-use logbus_client::{At, OffsetAt};
-use logbus_model::CollectRows as _;
+use crate::transfer::{Position, TopicIdentity, describe_truncations, find_truncations, lasting};
+use logbus_client::{At, ErrorKind, OffsetAt};
+use logbus_model::{CollectRows as _, Warning};
 use logbus_ops::OpsError;
 
 /// Maximum number of offsets of a partition to process between checkpoints. This bounds the range that recovery must
 /// check after a kill.
 const MAX_OFFSETS_PER_CHECKPOINT: i64 = 100_000;
-/// Interval between checkpoints without progress. They keep a group's offsets from expiring.
+/// Interval between checkpoints without progress. They restore the offsets of a group that was deleted.
 const IDLE_INTERVAL: Duration = Duration::from_secs(600);
 
 impl Copier {
@@ -94,8 +95,26 @@ impl Copier {
                 stored.ends.clear();
             }
             state::save(&self.job.resume, &self.job.source, &self.job.from, &stored).await?;
+            self.save_lasting_copy(&stored).await?;
         }
         (self.state, self.saved_at, self.has_unsaved_progress) = (state, Instant::now(), false);
+        Ok(())
+    }
+
+    /// Keeps a redrive's progress beyond the life of its group. A copy needs none, because its destination shows that it
+    /// has run.
+    async fn save_lasting_copy(&mut self, state: &Checkpoint) -> Result<()> {
+        let job = Arc::clone(&self.job);
+        let (Resume::Group(group), true) = (&job.resume, self.keeps_lasting_copy) else { return Ok(()) };
+        let saved = lasting::save(&job.source, group, &job.from, &state.committed_offsets(&job.from)?).await;
+
+        if let Err(error) = saved {
+            self.keeps_lasting_copy = false;
+            // Most principals may not create topics, and the group's offsets do not expire.
+            if error.kind() != ErrorKind::Denied {
+                self.warn(Warning::convenience(format!("only group {group} has the progress, so keep it: {error}")));
+            }
+        }
         Ok(())
     }
 

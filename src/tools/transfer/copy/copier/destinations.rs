@@ -10,7 +10,7 @@ use crate::fetch;
 use crate::transfer::preflight::{self, Configs};
 use crate::transfer::{Ack, Expiry, Position, QueueId, TransferError, Writer, WriterOptions};
 use logbus_client::{At, ClientError, Cluster, ErrorKind, OffsetAt};
-use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, TopicName, plural};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, TopicName, Warning, plural};
 use logbus_ops::OpsError;
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::tiering::protection;
@@ -86,7 +86,14 @@ impl Copier {
             queues.push(self.writer.add(at, end.offset, preflight::max_message_bytes(&configs), None));
         }
 
-        self.expiries.entry(topic.to_owned()).or_insert_with(|| Expiry::new(&configs, TimestampMs::now().0));
+        if !self.expiries.contains_key(topic) {
+            let mut expiry = Expiry::new(&configs, TimestampMs::now().0);
+            // A dead letter is sent in order to be consumed, however long its own topic would keep it.
+            if !self.job.keeps_rest && expiry.retention_ms().is_some() {
+                expiry = expiry.with_source(self.source_configs().await?);
+            }
+            self.expiries.insert(topic.to_owned(), expiry);
+        }
         let keeps_timestamps = !preflight::replaces_timestamps(&configs);
         self.destinations.insert(topic.to_owned(), Destination { queues, keeps_timestamps });
         Ok(())
@@ -180,9 +187,9 @@ impl Copier {
             let is_first = !foreign.is_empty() && self.state.foreign.entry(at.1).or_default().add(foreign.clone());
             if is_first && self.options.must_be_exact {
                 let ((topic, index), offset) = (&at, foreign.start);
-                self.warn(format!(
+                self.warn(Warning::observation(format!(
                     "in the destination, another producer has written to {topic}-{index} at offset {offset}"
-                ));
+                )));
             }
         }
         self.acknowledged.entry(at).and_modify(|known| *known = end.max(*known)).or_insert(end);

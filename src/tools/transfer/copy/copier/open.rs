@@ -10,11 +10,11 @@ use crate::bounded::{Extents, Leaders};
 use crate::copy::progress::{CompletedOffsets, OffsetTracker};
 use crate::copy::state::{self, Checkpoint, Diversion, Since};
 use crate::copy::tail::Tail;
-use crate::copy::{Partitioning, Resume, Route, Until, is_same_cluster};
+use crate::copy::{Partitioning, Resume, Route, check_first_run, is_same_cluster};
 use crate::fetch;
 use crate::transfer::{OffsetMap, Position, TopicIdentity, describe_truncations, find_truncations};
 use logbus_client::{At, Cluster, ErrorKind, Isolation, LastRecords, OffsetAt, StartAt, Topic, Topics};
-use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs, Warning};
 use logbus_ops::OpsError;
 
 impl Copier {
@@ -37,7 +37,7 @@ impl Copier {
         let extents = self.extents(&self.chosen(&topic), transaction_wait).await?;
         // Without a store, only this process knows the progress.
         let in_memory = (!self.state.done.is_empty()).then(|| self.state.clone());
-        let loaded = state::load(&job.resume, &job.source, &job.from).await?.or(in_memory);
+        let loaded = state::load(&job).await?.or(in_memory);
         let is_first_run = loaded.is_none();
         let saved = match loaded {
             Some(saved) => self.applicable(saved, &source, destination.as_ref()).await?,
@@ -69,7 +69,7 @@ impl Copier {
         }
         self.is_resumed.get_or_insert(is_resumed);
         if is_first_run {
-            self.note_earlier_records().await?;
+            self.check_earlier_records().await?;
             self.note_missing_progress(&extents);
         } else if self.recovery.is_none() && self.state.in_flight_limits.is_empty() {
             self.check_progress_is_latest().await?;
@@ -77,31 +77,17 @@ impl Copier {
         Ok(extents)
     }
 
-    /// Reports a destination that already has records. The progress of an earlier run may have been lost: a group's
-    /// offsets expire, and are deleted with their topic.
-    async fn note_earlier_records(&mut self) -> Result<()> {
-        let has_records = self.written.values().any(|end| end.offset > 0);
-        let is_asked = self.options.must_be_exact || !matches!(self.job.resume, Resume::No);
-        let Some(topic) = self.mirror_topic().filter(|_| has_records && (is_asked || self.options.has_failed_over))
-        else {
-            return Ok(());
-        };
-        let is_standby = self.job.until == Until::Never;
-        if self.options.has_failed_over
-            || self.options.had_standby
-            || is_standby && self.options.must_be_exact && self.has_first_record(topic).await?
-        {
-            return self
-                .accept_gap(format!("there is no saved progress, so all of {} would be added again", self.job.from));
+    /// Refuses a destination that already has records, because the progress of an earlier run may have been lost.
+    async fn check_earlier_records(&mut self) -> Result<()> {
+        let was_written_to = self.written.values().any(|end| end.offset > 0);
+        let Some(topic) = self.mirror_topic().filter(|_| was_written_to) else { return Ok(()) };
+        if self.options.has_failed_over || self.options.had_standby {
+            let fact = format!("there is no saved progress, so all of {} would be added again", self.job.from);
+            return self.accept_gap(fact);
         }
-        let fact = format!(
-            "{topic} has been written to, but there is no saved progress, so all of {} is added",
-            self.job.from
-        );
-        if self.options.must_be_exact && matches!(self.job.resume, Resume::Group(_)) {
+
+        if let Some(fact) = check_first_run(&self.job, &self.options, self.partition_count(topic)).await? {
             self.note_gap(fact);
-        } else {
-            self.warn(fact);
         }
         Ok(())
     }
@@ -112,12 +98,13 @@ impl Copier {
             return;
         }
         let store = match &self.job.resume {
-            Resume::Group(group) => format!("group {group}, whose offsets expire when it is not used,"),
+            Resume::Group(group) => format!("group {group}"),
             Resume::File(path) => path.display().to_string(),
             Resume::No => return,
         };
         let from = &self.job.from;
-        self.warn(format!("{store} has no saved progress, so the redrive starts at the first record of {from}"));
+        let text = format!("{store} has no saved progress, so the redrive starts at the first record of {from}");
+        self.warn(Warning::observation(text));
     }
 
     /// Reports once that an earlier redrive has sent elsewhere what this one selects. A filter of its own shows that
@@ -189,8 +176,8 @@ impl Copier {
             let ends = fetch::log_offsets(&self.job.destination, &partitions, OffsetAt::Latest).await?;
             let is_recreated = saved.destination.as_ref().is_some_and(|saved| !saved.matches(identity));
             if ends.values().all(|end| *end == 0) && (is_recreated || saved.expects_records()) {
-                let warning = format!("{} is new and empty in the destination, so its copy starts over", topic.name);
-                self.warn(warning);
+                let text = format!("{} is new and empty in the destination, so its copy starts over", topic.name);
+                self.warn(Warning::observation(text));
                 self.has_gap = false;
                 return Ok(None);
             }
@@ -215,7 +202,8 @@ impl Copier {
                 return Err(OpsError::blocked(message, hint).into());
             }
             _ => {
-                self.warn(format!("topic {from} was deleted and recreated, so the redrive starts at its first record"))
+                let text = format!("topic {from} was deleted and recreated, so the redrive starts at its first record");
+                self.warn(Warning::observation(text));
             }
         }
         Ok(None)

@@ -1,4 +1,4 @@
-//! Notices progress that is older than the destination, such as a state file from a backup, or that is missing.
+//! Notices progress that is older than the destination, such as a state file from a backup.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -59,41 +59,6 @@ impl Copier {
             }
         }
         fact.map_or(Ok(()), |fact| self.accept_gap(fact))
-    }
-
-    /// Returns whether a partition of `topic` already has the first record that a copy without progress would send.
-    pub(super) async fn has_first_record(&self, topic: &str) -> Result<bool> {
-        let job = &self.job;
-        let with_time = self.destinations.get(topic).is_none_or(|found| found.keeps_timestamps);
-        let content = |record: &Record<'_>| fingerprint(&without_schema_ids(record), with_time);
-        for (index, partition) in &self.partitions {
-            let Some(end) = self.written.get(index).map(|written| written.offset).filter(|end| *end > 0) else {
-                continue;
-            };
-            let from = self.at(*index);
-            let next = partition.tracker.position();
-            let source_end = fetch::log_offset(&job.source, &from, OffsetAt::Latest).await?.min(next + MAX_OFFSETS);
-            let selected =
-                |record: &Record<'_>| job.filter.matches(record).then(|| (content(record), record.timestamp));
-            let Some((wanted, timestamp)) = find(&job.source, &from, next..source_end, selected).await? else {
-                continue;
-            };
-
-            let to = (topic.to_owned(), *index);
-            let first = if with_time && timestamp.0 >= 0 { OffsetAt::Time(timestamp) } else { OffsetAt::Earliest };
-            let start = fetch::log_offset(&job.destination, &to, first).await?;
-            if start < 0 {
-                continue;
-            }
-            let is_wanted = |record: &Record<'_>| (content(record) == wanted).then_some(());
-            match find(&job.destination, &to, start..end.min(start + MAX_OFFSETS), is_wanted).await {
-                Ok(Some(())) => return Ok(true),
-                // A first copy needs no Read on its destination.
-                Err(error) if error.kind() != ErrorKind::Denied => return Err(error.into()),
-                _ => {}
-            }
-        }
-        Ok(false)
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use super::{Copier, Flow, Result, STOP_CHECK_INTERVAL};
+use crate::copy::refusals::stranded_schemas;
 use crate::copy::route::origin;
 use crate::copy::state::Diversion;
 use crate::fetch::{Batch, batch_error};
@@ -82,21 +83,18 @@ impl Copier {
 
     /// Returns whether the records seem to have schemas that stay behind, unless that was reported.
     fn has_stranded_schemas(&mut self, batch: &Batch) -> Result<bool, BatchError> {
-        Ok(self.options.warns_about_schemas && self.framing_sample.finds_schema_id(batch)?)
+        Ok(self.options.strands_schemas && self.framing_sample.finds_schema_id(batch)?)
     }
 
-    /// Warns or fails, because both registries may have given out the same IDs.
+    /// Fails or reports a shortfall, because both registries may have given out the same IDs.
     fn report_stranded_schemas(&mut self) -> Result<()> {
-        let fact = format!(
-            "the records of {} have schema IDs, which may mean other schemas in the destination",
-            self.job.from
-        );
-        let hint = "pass --schema-registry and --to-schema-registry, or --no-schemas if both clusters use one registry";
+        let error = stranded_schemas(&self.job.from);
         if self.options.requires_schemas {
-            return Err(logbus_ops::OpsError::blocked(fact, hint).into());
+            return Err(error.into());
         }
-        self.options.warns_about_schemas = false;
-        self.warn(format!("{fact}; {hint}"));
+
+        self.options.strands_schemas = false;
+        self.remarks.gaps.push(format!("{error}; {}", error.hint().unwrap_or_default()));
         Ok(())
     }
 

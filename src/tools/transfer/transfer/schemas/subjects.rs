@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{SchemaTransfer, State, context_id, register, without_context};
 use crate::transfer::TransferError;
+use logbus_client::shortfall::{Partial, Shortfall};
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_registry::backup::{Backup, Import, context_prefix, export};
@@ -42,16 +43,24 @@ impl SchemaTransfer {
     /// # Errors
     /// Fails on a conflict, or if a registry does.
     pub async fn transfer_subjects(&self, topics: Option<&[String]>) -> Result<()> {
-        let subjects = self.subjects_of(topics).await?;
+        let subjects = self.subjects_of(topics).await?.best_effort();
         self.transfer(&mut *self.state.lock().await, subjects, None).await
     }
 
-    /// Transfers what has changed in the subjects of these topics, or in all. Returns the subjects that have failed.
+    /// Transfers what has changed in the subjects of these topics, or in all. Returns the subjects that have failed, and
+    /// under an empty name the reason why others may be missing.
     ///
     /// # Errors
     /// Fails if a registry does.
     pub async fn sync_subjects(&self, topics: Option<&[String]>) -> Result<Failures> {
-        let subjects = self.subjects_of(topics).await?;
+        let (subjects, shortfalls) = self.subjects_of(topics).await?.into_parts();
+        let mut failures = self.sync_listed(subjects, topics.is_none()).await?;
+        let unlisted = |each: Shortfall| (String::new(), TransferError::from(OpsError::blocked(each.fact, each.hint)));
+        failures.extend(shortfalls.into_iter().map(unlisted));
+        Ok(failures)
+    }
+
+    async fn sync_listed(&self, subjects: Vec<String>, is_whole_registry: bool) -> Result<Failures> {
         // The records of other topics need the state meanwhile.
         let exported = match export(&self.source, subjects.clone()).await {
             Ok(exported) => exported,
@@ -60,7 +69,7 @@ impl SchemaTransfer {
                 return self.transfer_each(&mut *self.state.lock().await, subjects, None).await;
             }
         };
-        let levels = self.levels(&exported, topics.is_none()).await?;
+        let levels = self.levels(&exported, is_whole_registry).await?;
         let state = &mut *self.state.lock().await;
         let changed = exported
             .subjects
@@ -86,7 +95,7 @@ impl SchemaTransfer {
         if self.rewrites_ids() {
             return Ok(found);
         }
-        for subject in self.subjects_of(topics).await? {
+        for subject in self.subjects_of(topics).await?.best_effort() {
             let live = self.source.version_numbers(&subject, false).await?;
             let latest = self.destination.version_numbers(&subject, false).await?.into_iter().max();
             found.extend(latest.filter(|latest| !live.contains(latest)).map(|latest| (subject, latest)));
@@ -94,12 +103,16 @@ impl SchemaTransfer {
         Ok(found)
     }
 
-    async fn subjects_of(&self, topics: Option<&[String]>) -> Result<Vec<String>> {
-        let mut subjects = self.source.subjects(true).await?;
-        let Some(topics) = topics else { return Ok(subjects) };
-        let needed = &self.state.lock().await.needed;
-        subjects.retain(|name| needed.contains(name) || topics.iter().any(|topic| is_subject_of(name, topic)));
-        Ok(subjects)
+    async fn subjects_of(&self, topics: Option<&[String]>) -> Result<Partial<Vec<String>>> {
+        let (mut subjects, shortfalls) = self.source.list_subjects(true).await?.into_parts();
+        if let Some(topics) = topics {
+            if !shortfalls.is_empty() {
+                self.source.add_subjects_of(topics, &mut subjects).await?;
+            }
+            let needed = &self.state.lock().await.needed;
+            subjects.retain(|name| needed.contains(name) || topics.iter().any(|topic| is_subject_of(name, topic)));
+        }
+        Ok(Partial::new(subjects, shortfalls))
     }
 
     /// Transfers subjects one by one. `needed` is an ID that records use, even if its version is deleted.
