@@ -238,7 +238,13 @@ impl Consumer {
 
     /// Returns the longest stall of any partition. `poll` retries these errors without limit, and does not return them.
     pub fn stall(&self) -> Option<&Stall> {
-        self.positions.values().filter_map(|position| position.stall.as_deref()).min_by_key(|stall| stall.since)
+        let read = self.positions.values().filter(|position| !position.is_paused);
+        read.filter_map(|position| position.stall.as_deref()).min_by_key(|stall| stall.since)
+    }
+
+    /// Returns whether the last fetch of a partition has reached the end of its log.
+    pub fn is_at_end(&self, at: &At) -> bool {
+        self.positions.get(at).is_some_and(|position| position.is_at_end)
     }
 
     /// Records that a partition was consumed only up to `next`, for a caller that did not use all that `poll` returned.
@@ -256,6 +262,25 @@ impl Consumer {
                 position.fetch = FetchPosition::new(position.consumed);
             }
         }
+    }
+
+    /// Moves a partition to an offset, right after it was assigned. No fetch of it may be in flight.
+    pub fn seek(&mut self, at: &At, offset: i64) {
+        if let Some(position) = self.positions.get_mut(at) {
+            *position = Position::at(offset);
+        }
+    }
+
+    /// Stops fetching a partition until it is assigned again. It keeps its position, which can still be committed.
+    pub fn pause(&mut self, at: &At) {
+        if let Some(position) = self.positions.get_mut(at) {
+            position.is_paused = true;
+        }
+    }
+
+    /// Stops fetching every partition. A poll then only maintains the membership.
+    pub fn pause_all(&mut self) {
+        self.positions.values_mut().for_each(|position| position.is_paused = true);
     }
 
     /// Stops reading a partition.
@@ -417,6 +442,19 @@ impl Consumer {
                 Ok(())
             }
             other => other,
+        }
+    }
+
+    /// Commits the given offsets. Returns `false` if a rebalance or an outage prevents that, which later polls may end.
+    ///
+    /// # Errors
+    /// [`ClientError`] if the coordinator rejects the commit for another reason.
+    pub async fn try_commit_at(&mut self, offsets: &[(At, i64)]) -> Result<bool> {
+        let is_passing = |code| is_rebalance(code) || super::routing::is_transient(code);
+        match self.commit_at(offsets).await {
+            Ok(()) => Ok(true),
+            Err(error) if error.is_outage() || error.code().is_some_and(is_passing) => Ok(false),
+            Err(error) => Err(error),
         }
     }
 

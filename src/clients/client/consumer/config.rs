@@ -47,6 +47,8 @@ pub struct ConsumerConfig {
     pub isolation: Isolation,
     /// `auto.offset.reset`. With `None`, a missing or out-of-range position is an error.
     pub reset: Option<StartAt>,
+    /// Where to continue after a position that is out of range, in place of `reset`.
+    pub out_of_range: Option<StartAt>,
     /// `fetch.min.bytes`.
     pub min_bytes: i32,
     /// `fetch.max.bytes`.
@@ -84,6 +86,7 @@ impl Default for ConsumerConfig {
             instance_id: None,
             isolation: Isolation::ReadUncommitted,
             reset: Some(StartAt::Latest),
+            out_of_range: None,
             min_bytes: 1,
             max_bytes: 50 << 20,
             max_partition_bytes: 1 << 20,

@@ -28,7 +28,7 @@ impl Consumer {
         }
 
         let mut by_leader: BTreeMap<i32, Vec<PartitionFetch>> = BTreeMap::new();
-        for (at, position) in self.positions.iter_mut().filter(|(_, p)| !p.busy && p.start.is_none()) {
+        for (at, position) in self.positions.iter_mut().filter(|(_, p)| !p.busy && !p.is_paused && p.start.is_none()) {
             match self.cluster.leader(&at.0, at.1) {
                 Some(leader) if self.busy.contains(&leader) => {}
                 Some(leader) => {
@@ -95,7 +95,8 @@ impl Consumer {
         let mut out_of_range = Vec::new();
         let mut failed = None;
         for (at, outcome) in fetched.partitions {
-            let Some(offset) = self.positions.get(&at).map(|position| position.fetch.offset) else { continue };
+            let Some(position) = self.positions.get(&at).filter(|position| !position.is_paused) else { continue };
+            let offset = position.fetch.offset;
             match outcome {
                 FetchOutcome::Records { data, position } => match self.advance(at, data, position, is_empty) {
                     Ok(new) => records.extend(new),
@@ -149,6 +150,7 @@ impl Consumer {
         let raw = data.records.unwrap_or_default();
         position.fetch = position_after(&raw, from)
             .map_err(|source| batch_error(&format!("{}-{}", at.0, at.1), from.offset, source))?;
+        position.is_at_end = position.fetch.offset >= end;
 
         if position.fetch.offset == from.offset {
             if from.offset >= end {
@@ -184,6 +186,7 @@ impl Consumer {
         }
 
         position.fetch = divergence;
+        position.is_at_end = false;
         position.consumed = position.consumed.min(to);
         position.stall = None;
         self.dirty = true;

@@ -30,6 +30,9 @@ pub(super) struct Position {
     pub(super) fetch: FetchPosition,
     pub(super) consumed: i64,
     pub(super) busy: bool,
+    pub(super) is_paused: bool,
+    /// Whether the last fetch has reached the end of the log.
+    pub(super) is_at_end: bool,
     /// The start position, until the leader has resolved it to an offset.
     pub(super) start: Option<StartAt>,
     /// Set until the partition returns records, or is read to its end.
@@ -37,12 +40,20 @@ pub(super) struct Position {
 }
 
 impl Position {
-    const fn at(offset: i64) -> Position {
+    pub(super) const fn at(offset: i64) -> Position {
         Position::after(FetchPosition::new(offset))
     }
 
     const fn after(fetch: FetchPosition) -> Position {
-        Position { fetch, consumed: fetch.offset, busy: false, start: None, stall: None }
+        Position {
+            fetch,
+            consumed: fetch.offset,
+            busy: false,
+            is_paused: false,
+            is_at_end: false,
+            start: None,
+            stall: None,
+        }
     }
 
     pub(super) fn unknown(start: StartAt) -> Position {
@@ -112,7 +123,8 @@ impl Consumer {
     pub(super) async fn reset(&mut self, out_of_range: &[At]) -> Result<()> {
         for at in out_of_range {
             let Some(position) = self.positions.get_mut(at) else { continue };
-            position.start = Some(self.config.reset.ok_or_else(|| {
+            position.is_at_end = false;
+            position.start = Some(self.config.out_of_range.or(self.config.reset).ok_or_else(|| {
                 let offset = position.fetch.offset;
                 let text = format!("offset {offset} is out of range, and no offset reset policy is set");
                 ClientError::refused(format!("{}-{}", at.0, at.1), ErrorCode::OffsetOutOfRange, Some(text))
@@ -125,8 +137,8 @@ impl Consumer {
     /// Looks up the start offsets that are still unknown. A partition without a leader is retried later and does not
     /// block the others.
     pub(super) async fn resolve_start_offsets(&mut self) -> Result<()> {
-        let unknown = self.positions.iter().filter_map(|(at, position)| Some((at.clone(), position.start?)));
-        let unknown: Vec<(At, StartAt)> = unknown.collect();
+        let read = self.positions.iter().filter(|(_, position)| position.start.is_some() && !position.is_paused);
+        let unknown: Vec<(At, StartAt)> = read.filter_map(|(at, position)| Some((at.clone(), position.start?))).collect();
         if unknown.is_empty() {
             self.next_offset_lookup = None;
         }
@@ -144,8 +156,10 @@ impl Consumer {
             match offset {
                 Ok(to) => {
                     let old = self.positions.insert(at.clone(), Position::at(to));
-                    if let Some(from) = old.map(|old| old.fetch.offset).filter(|from| *from > to) {
-                        self.warnings.push(ReadWarning::BeyondEnd { at, from, to });
+                    match old.map(|old| old.fetch.offset) {
+                        Some(from) if from > to => self.warnings.push(ReadWarning::BeyondEnd { at, from, to }),
+                        Some(from @ 0..) if from < to => self.warnings.push(ReadWarning::Deleted { at, from, to }),
+                        _ => {}
                     }
                 }
                 Err(code) if is_leader_error(code) => {

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::At;
 use logbus_model::plural;
 
-/// An event that the user of a consumer should hear of.
+/// An event that the user of a consumer should hear of. Whether the result lacks records depends on the read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadWarning {
     /// The log was truncated below the position, and the consumer continues where it diverges.
@@ -19,6 +19,15 @@ pub enum ReadWarning {
     },
     /// The position was beyond the end of the log, no leader epoch explains that, and `auto.offset.reset` applied.
     BeyondEnd {
+        /// The partition.
+        at: At,
+        /// The old position.
+        from: i64,
+        /// The new position.
+        to: i64,
+    },
+    /// The record at the position was deleted, and the consumer continues at a later offset.
+    Deleted {
         /// The partition.
         at: At,
         /// The old position.
@@ -46,6 +55,9 @@ impl fmt::Display for ReadWarning {
             ),
             ReadWarning::BeyondEnd { at: (topic, partition), from, to } => {
                 write!(f, "offset {from} is beyond the end of {topic}-{partition}; continuing at offset {to}")
+            }
+            ReadWarning::Deleted { at: (topic, partition), from, to } => {
+                write!(f, "offset {from} of {topic}-{partition} was deleted; continuing at offset {to}")
             }
             ReadWarning::NotCounted { at: (topic, partition), count } => write!(
                 f,
