@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use crate::connection::ConnectionArgs;
 use crate::error::CliError;
-use logbus_cli_common::terminal::line_for_err;
+use crate::note;
+use logbus_model::Warning;
 use logbus_records::{Decoder, FormatRules, LocalSchema, Part};
 use logbus_registry::RegistryClient;
 
@@ -96,9 +97,10 @@ impl Decoding {
         }
         let registry = match self.registry.client(connection) {
             // A client file may have registry configs for other programs, which must not keep records from being read.
+            // A record that does need the registry counts as undecodable.
             Err(error) if self.registry.schema_registry.is_none() => {
-                note!("warning: records are not decoded: {error}");
-                return self.with_files(Decoder::raw().with_formats(self.files.formats(connection)?));
+                note::warning(&Warning::unused(format!("the Schema Registry is not used: {error}")));
+                None
             }
             registry => registry?,
         };
@@ -134,7 +136,7 @@ impl Decoding {
 /// Prints the causes of decoding failures that have not been printed yet.
 pub(crate) fn print_warnings(decoder: &Decoder) {
     let warnings = decoder.take_warnings();
-    warnings.iter().for_each(|warning| note!("warning: {}", line_for_err(warning)));
+    note::warnings(&warnings);
     if warnings.is_empty() || decoder.registry_error().is_some() {
         return;
     }

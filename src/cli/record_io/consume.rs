@@ -6,6 +6,7 @@ mod tail;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, StdoutLock, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use indicatif::ProgressBar;
 
@@ -14,13 +15,34 @@ use self::search::Matches;
 use self::tail::Line;
 pub use self::tail::Tail;
 use logbus_actions::ActionError;
+use logbus_cli_common::commits::starts;
+use logbus_cli_common::pipe::Counted;
 use logbus_client::{At, Consumer, PartitionRecords};
 use logbus_records::{Decoder, Query};
 use logbus_text::display;
+use logbus_transfer::time_range::TimeRange;
 use logbus_wire::batch::Record;
 
+/// Size of the buffer for stdout.
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// The buffered stdout.
+pub struct Out(BufWriter<Counted<StdoutLock<'static>>>);
+
+impl Out {
+    /// Locks stdout.
+    pub fn lock() -> Out {
+        Out(BufWriter::with_capacity(BUFFER_BYTES, Counted::new(io::stdout().lock())))
+    }
+
+    /// Returns the number of bytes that have left the buffer.
+    pub fn written(&self) -> u64 {
+        self.0.get_ref().bytes()
+    }
+}
+
 /// The counts for the summary.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub struct Totals {
     /// The number of records that were printed.
     pub records: u64,
@@ -54,8 +76,12 @@ pub struct Printer<'a> {
     pub decoder: &'a Decoder,
     /// The search, which may be empty.
     pub query: &'a Query,
+    /// The timestamps of the records to print.
+    pub times: TimeRange,
     /// The number of records to stop after.
-    pub max_records: Option<u64>,
+    pub max_records: u64,
+    /// Set by a signal, which ends the printing after the current record.
+    pub is_interrupted: &'a AtomicBool,
     /// The offset to stop before in each partition, if there is an end.
     pub ends: BTreeMap<At, i64>,
     /// The partitions that have not reached their end.
@@ -66,38 +92,17 @@ pub struct Printer<'a> {
     pub progress: ProgressBar,
     /// Prints the causes of decoding failures, after each poll.
     pub print_warnings: fn(&Decoder),
-    /// The positions before the current poll.
-    pub positions: BTreeMap<At, i64>,
-    /// The number of offsets in each partition that were deleted before they were read.
-    pub deleted: BTreeMap<At, u64>,
+    /// Whether the read starts at committed offsets. Only a fetch shows that those still belong to the log.
+    pub resumes_group: bool,
     /// Collects the records instead, until [`Printer::print_tail`] prints the newest.
     pub tail: Option<Tail>,
 }
 
 impl Printer<'_> {
-    /// Drops the partitions that start at or after their end, and returns the number of offsets to read.
-    pub fn start(&mut self, consumer: &mut Consumer) -> u64 {
-        let positions: Vec<(At, i64)> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
-
-        let mut offsets = 0;
-        for (at, next) in positions {
-            let remaining = self.ends.get(&at).map(|end| end.saturating_sub(next));
-            if remaining.is_some_and(|remaining| remaining <= 0) {
-                let (topic, partition) = &at;
-                consumer.drop_partition(topic, *partition);
-            } else {
-                offsets = remaining.unwrap_or(0).unsigned_abs().saturating_add(offsets);
-                self.open.insert(at);
-            }
-        }
-        offsets
-    }
-
-    /// Notes the consumer's positions before a poll.
-    pub fn before_poll(&mut self, consumer: &Consumer) {
-        if !self.ends.is_empty() {
-            self.positions = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
-        }
+    /// Returns the number of offsets that are left to read.
+    pub fn remaining(&self, consumer: &Consumer) -> u64 {
+        let left = consumer.positions().filter_map(|(at, next)| Some(self.ends.get(at)?.saturating_sub(next).max(0)));
+        left.map(i64::unsigned_abs).fold(0, u64::saturating_add)
     }
 
     /// Ends a partition no later than `offset`.
@@ -107,54 +112,57 @@ impl Printer<'_> {
         }
     }
 
-    /// Counts the offsets that the poll skipped because they were deleted, and closes a partition that has none left.
-    pub fn after_poll(&mut self, consumer: &mut Consumer, polled: &[PartitionRecords]) {
+    /// Closes the partitions that continue at or after their end. A rebalance can open one again.
+    pub fn close_finished(&mut self, consumer: &mut Consumer, polled: &[PartitionRecords]) {
         if self.ends.is_empty() {
             return;
         }
 
-        // A partition continues at its first polled record, or at the consumer's position if it has none.
-        let mut starts: BTreeMap<At, i64> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
-        starts.extend(polled.iter().rev().map(|records| ((records.topic.clone(), records.partition), records.start())));
-
-        for (at, start) in starts {
-            let Some(&expected) = self.positions.get(&at) else { continue };
-            let Some(&end) = self.ends.get(&at) else { continue };
-
-            let reached = start.min(end);
-            if reached > expected {
-                *self.deleted.entry(at.clone()).or_default() += reached.abs_diff(expected);
+        for (at, start) in starts(consumer, polled) {
+            // A partition that was added during the read has no end.
+            if self.ends.get(&at).is_some_and(|end| start < *end) {
+                self.open.insert(at);
+                continue;
             }
-            if start >= end && self.open.remove(&at) {
-                let (topic, partition) = &at;
-                consumer.drop_partition(topic, *partition);
+
+            let (topic, partition) = &at;
+            let has_records = polled.iter().any(|records| records.partition == *partition && records.topic == *topic);
+            if !self.resumes_group || has_records || consumer.is_at_end(&at) {
+                consumer.used_until(topic, *partition, start);
+                consumer.pause(&at);
+                self.open.remove(&at);
             }
         }
     }
 
     /// Returns whether the maximum number of records was printed.
-    pub fn is_full(&self) -> bool {
-        self.max_records.is_some_and(|max| self.totals.records >= max)
+    pub const fn is_full(&self) -> bool {
+        self.totals.records >= self.max_records
     }
 
-    /// Prints the records of a poll.
-    pub fn print(
-        &mut self,
-        polled: &[PartitionRecords],
-        consumer: &mut Consumer,
-        out: &mut BufWriter<StdoutLock<'_>>,
-    ) -> Result<(), Stop> {
+    fn must_stop(&self) -> bool {
+        self.is_full() || self.is_interrupted.load(Ordering::Relaxed)
+    }
+
+    /// Prints and flushes the records of a poll, and moves the consumer to the first record that it has left.
+    pub fn print(&mut self, polled: &[PartitionRecords], consumer: &mut Consumer, out: &mut Out) -> Result<(), Stop> {
         let ends = &self.ends;
-        let end_of = |records: &PartitionRecords| {
-            ends.get(&(records.topic.clone(), records.partition)).copied().unwrap_or(i64::MAX)
+        let end_of = |records: &PartitionRecords| match ends.get(&(records.topic.clone(), records.partition)) {
+            Some(end) => *end,
+            None if ends.is_empty() => i64::MAX,
+            None => 0,
         };
         let ends: Vec<i64> = polled.iter().map(end_of).collect();
 
         let failures_before = self.decoder.failures();
-        let searched =
-            if self.query.is_empty() { Vec::new() } else { search::search(self.query, self.decoder, polled, &end_of) };
+        let searched = if self.query.is_empty() {
+            Vec::new()
+        } else {
+            search::search(self.query, self.times, self.decoder, polled, &end_of)
+        };
         self.totals.unsearchable += self.decoder.failures() - failures_before;
 
+        let before = *self.totals;
         let mut searched = searched.into_iter();
         let progress = self.progress.clone();
         let printed = progress.suspend(|| {
@@ -167,7 +175,10 @@ impl Printer<'_> {
             });
 
             // Flush so that the user, or the next command in a pipe, sees records as they arrive.
-            let flushed = out.flush();
+            let flushed = out.0.flush();
+            if flushed.is_err() {
+                *self.totals = before;
+            }
             (self.print_warnings)(self.decoder);
             printed.and(flushed.map_err(Stop::from))
         });
@@ -178,8 +189,7 @@ impl Printer<'_> {
     }
 
     /// Prints the newest of the collected records. Later records are printed as they arrive.
-    pub fn print_tail(&mut self, out: &mut impl Write) -> Result<(), Stop> {
-        let mut out = BufWriter::new(out);
+    pub fn print_tail(&mut self, Out(out): &mut Out) -> Result<(), Stop> {
         for line in self.tail.take().into_iter().flat_map(Tail::into_lines) {
             if self.is_full() {
                 break;
@@ -229,8 +239,8 @@ impl Printer<'_> {
         written?;
 
         if next.map_err(|error| Stop::Failed(error.into()))? >= end {
+            consumer.pause(&at);
             self.open.remove(&at);
-            consumer.drop_partition(&records.topic, records.partition);
         }
         Ok(())
     }
@@ -242,15 +252,12 @@ impl Printer<'_> {
         end: i64,
         matches: Option<Matches>,
         consumer: &mut Consumer,
-        out: &mut BufWriter<StdoutLock<'_>>,
+        Out(out): &mut Out,
     ) -> Result<(), Stop> {
         let topic = &records.topic;
         let partition = records.partition;
         let at = (topic.clone(), partition);
-        if end < i64::MAX && !self.open.contains(&at) {
-            return Ok(());
-        }
-        if self.is_full() {
+        if self.must_stop() || (end < i64::MAX && !self.open.contains(&at)) {
             consumer.used_until(topic, partition, records.start());
             return Ok(());
         }
@@ -259,6 +266,8 @@ impl Printer<'_> {
         let mut scratch = Scratch::default();
         let mut found = matches.as_ref().map(|matches| matches.found.iter().peekable());
         let mut scanned = 0;
+        let mut has_stopped = false;
+        let times = Some(self.times).filter(|times| !times.is_all());
         let mut visit = |record: &Record<'_>| {
             if record.offset.0 >= end {
                 return false;
@@ -268,12 +277,22 @@ impl Printer<'_> {
                     return found.peek().is_some();
                 };
                 scanned = matched.scanned;
+            } else if times.is_some_and(|times| !times.contains(record.timestamp.0)) {
+                return true;
             }
 
             self.totals.records += 1;
             self.totals.bytes += size_of_record(record);
-            written = self.format.write(topic, partition, record, self.decoder, &mut scratch, out);
-            written.is_ok() && !self.is_full()
+            if let Err(error) = self.format.write(topic, partition, record, self.decoder, &mut scratch, out) {
+                written = Err(error);
+                return false;
+            }
+
+            if self.must_stop() {
+                has_stopped = true;
+                return false;
+            }
+            true
         };
         let has_output = matches.as_ref().is_none_or(|matches| !matches.found.is_empty());
         let mut next = if has_output { records.for_each(&mut visit) } else { Ok(records.start()) };
@@ -281,20 +300,21 @@ impl Printer<'_> {
         // If every match was printed, the records after the last one are consumed too.
         if let Some(matches) = matches
             && written.is_ok()
-            && !self.is_full()
+            && !has_stopped
         {
             next = matches.next;
             scanned = matches.scanned;
         }
         self.totals.scanned += scanned;
 
-        let next = next.map_err(|error| Stop::Failed(error.into()))?;
-        consumer.used_until(topic, partition, next);
         written?;
+        let next = next.map_err(|error| Stop::Failed(error.into()))?;
+        // The record at which the visit has stopped may be beyond the end.
+        consumer.used_until(topic, partition, next.min(end));
 
         if next >= end {
+            consumer.pause(&at);
             self.open.remove(&at);
-            consumer.drop_partition(topic, partition);
         }
         Ok(())
     }

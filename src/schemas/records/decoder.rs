@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU8;
 
+use logbus_model::Warning;
 use logbus_registry::{RegistryClient, RegistryError, SchemaFile};
 use logbus_schema::{Fidelity, JsonStyle, Output, Schema, Tags};
 use logbus_wire::batch::Headers;
@@ -201,8 +202,9 @@ impl Decoder {
         self.warnings.lock().failures
     }
 
-    /// Takes the causes of failures that have occurred for the first time since the last call.
-    pub fn take_warnings(&self) -> Vec<String> {
+    /// Takes the causes of failures that have occurred for the first time since the last call. They only explain:
+    /// a result that lacks something because of them reports [`Decoder::failures`] as a shortfall.
+    pub fn take_warnings(&self) -> Vec<Warning> {
         self.warnings.lock().take()
     }
 
@@ -424,7 +426,8 @@ mod tests {
             (show(&decoder, b"\0\0\0\0\x07a"), show(&decoder, b"\0\0\0\0\x08b").len()),
             ("\0\0\0\0\x07a".into(), 6)
         );
-        assert_eq!(decoder.take_warnings(), [format!("cannot decode a value (schema 7): {NO_REGISTRY}")]);
+        let warning = Warning::observation(format!("cannot decode a value (schema 7): {NO_REGISTRY}"));
+        assert_eq!(decoder.take_warnings(), [warning]);
     }
 
     #[test]

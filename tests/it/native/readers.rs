@@ -1,6 +1,7 @@
-//! Where readers start, and how they follow a topic that changes under them.
+//! Where readers start and stop, and how they follow a topic that changes under them.
 
 mod positions;
+mod stops;
 mod truncation;
 
 use std::process::{Command, Stdio};
@@ -25,6 +26,14 @@ fn command(bootstrap: &str, line: &str) -> Command {
 fn run(bootstrap: &str, line: &str, input: &str) -> CommandResult {
     let ran = run_with_stdin(&mut command(bootstrap, line), input);
     assert_eq!(ran.code, 0, "{line}\n{}{}", ran.out, ran.err);
+    ran
+}
+
+/// Runs a command that must exit with this code.
+#[track_caller]
+fn exits(code: i32, bootstrap: &str, line: &str) -> CommandResult {
+    let ran = run_with_stdin(&mut command(bootstrap, line), "");
+    assert_eq!(ran.code, code, "{line}\n{}{}", ran.out, ran.err);
     ran
 }
 

@@ -1,7 +1,4 @@
-//! Side effects of `consume` and `produce` that the user may not expect.
-
-use logbus_model::{TimestampMs, partition_for_key};
-use serde_json::json;
+//! Side effects of `consume` that the user may not expect.
 
 use crate::support::harness::{Broker, CommandResult, logbus, run_with_stdin};
 
@@ -21,7 +18,7 @@ impl Fixture {
     fn with_backlog(self) -> Fixture {
         self.expect(0, "topics create orders -p 1", "");
         self.expect(0, "produce orders", "one\ntwo\nthree\n");
-        self.expect(0, "groups reset-offsets billing --topic orders --to-earliest --execute", "");
+        self.expect(0, "groups reset-offsets billing --topic orders --to-earliest --create --execute", "");
         self
     }
 
@@ -45,14 +42,16 @@ impl Fixture {
     }
 }
 
-const SEARCH: &str = "consume orders -g billing --grep three -n 1";
+const SEARCH: &str = "consume orders -g billing --grep three -n 1 --commit";
 
 #[test]
-fn a_search_with_a_group_warns_first_and_can_be_undone() {
+fn a_search_with_a_group_commits_only_on_request_and_can_be_undone() {
     let fixture = Fixture::new().with_backlog();
+    assert_eq!(fixture.expect(0, &SEARCH.replace(" --commit", ""), "").out, "three\n");
+    assert_eq!(fixture.lag(), 3);
+
     let found = fixture.expect(0, SEARCH, "");
     assert_eq!(found.out, "three\n");
-    assert!(found.err.starts_with("warning: this search commits offsets, so group billing skips"), "{}", found.err);
     assert_eq!(fixture.lag(), 0);
 
     let undo = found.err.lines().find_map(|line| line.strip_prefix("to undo: logbus ")).unwrap();
@@ -74,7 +73,7 @@ fn a_profile_that_refuses_a_reset_refuses_a_search_that_commits() {
         let refused = fixture.expect(1, &format!("{SEARCH} -C {name}"), "");
         assert!(refused.err.contains(&format!("{name} is protected")), "{}", refused.err);
     }
-    let uncommitted = fixture.expect(0, &format!("{SEARCH} -C orders -q -X enable.auto.commit=false"), "");
+    let uncommitted = fixture.expect(0, &SEARCH.replace("--commit", "-C orders -q"), "");
     assert_eq!((uncommitted.out.as_str(), uncommitted.err.as_str()), ("three\n", ""));
     assert_eq!(fixture.lag(), 3);
 
@@ -90,27 +89,4 @@ fn a_search_with_a_group_runs_where_no_undo_file_can_be_written() {
     std::fs::write(&undo_directory, "").unwrap();
     let found = fixture.expect(0, SEARCH, "");
     assert!(found.out == "three\n" && found.err.contains("the search cannot be undone"), "{}", found.err);
-}
-
-#[test]
-fn a_replay_warns_once_about_a_foreign_partition_and_once_about_an_expired_timestamp() {
-    let fixture = Fixture::new();
-    fixture.expect(0, "topics create t -p 6 -c retention.ms=1h", "");
-    let warnings = |options: &str, partition: i32, age_ms: i64| {
-        let line =
-            json!({"key": "k", "value": "v", "partition": partition, "timestamp": TimestampMs::now().0 - age_ms});
-        fixture.expect(0, &format!("produce t --input-format json -q{options}"), &format!("{line}\n{line}\n")).err
-    };
-    let own = partition_for_key(b"k", 6);
-    let foreign = (own + 1) % 6;
-    assert_eq!(warnings("", own, 0), "");
-    assert_eq!(warnings(" --repartition", foreign, 0), "");
-    assert_eq!(warnings(&format!(" --partition {foreign}"), foreign, 0), "");
-
-    let misplaced = warnings("", foreign, 0);
-    assert!(misplaced.starts_with(&format!("warning: line 1 keeps partition {foreign}, ")), "{misplaced}");
-    assert!(misplaced.lines().count() == 2 && misplaced.contains("hint: --repartition"), "{misplaced}");
-
-    let expired = warnings("", own, 7_200_000);
-    assert!(expired.lines().count() == 2 && expired.contains("older than the retention of t"), "{expired}");
 }

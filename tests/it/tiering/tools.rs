@@ -26,7 +26,7 @@ fn assert_reads_fail(tiered: &Tiered, error: ErrorCode) {
         ("consume t --from-beginning -n 1".to_owned(), 1),
         ("consume t --from-beginning --idle 900ms".to_owned(), 1),
         (format!("consume t --from {REMOTE_TIME} --until end"), 1),
-        (format!("consume t --from 20 --until {REMOTE_TIME}"), 1),
+        (format!("consume t --until {REMOTE_TIME}"), 1),
         (format!("groups reset-offsets g --topic t --to-datetime {REMOTE_TIME}"), 1),
         (format!("offsets get t --at {REMOTE_TIME}"), 1),
         ("topics skew t --window 15000d".to_owned(), 4),

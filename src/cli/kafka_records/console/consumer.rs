@@ -4,9 +4,12 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use crate::console::formatter::Formatter;
+use crate::console::output::Output;
 use crate::console::{options as reading, schemas};
 use crate::waiting::{CLOSE_TIMEOUT, poll_within, wait_for_broker};
-use logbus_client::{Cluster, Consumer, ConsumerConfig, Properties, StartAt};
+use logbus_cli_common::commits::{Commits, Outcome, SHORT_WAIT};
+use logbus_cli_common::interrupt::Interrupt;
+use logbus_client::{ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, StartAt};
 use logbus_java_regex::{JavaRegex, SyntaxError};
 use logbus_kafka_common::cluster::{Failure, block_on, load, resolved, subscribed};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
@@ -88,19 +91,20 @@ pub fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams
     help_or_version(&options, args.is_empty(), about, streams)?;
     let plan = Plan::from_options(kind.is_some(), &options, streams)?;
     let mut count = 0;
-    let done = block_on(async { Ok(consume(&plan, &options, &mut count, streams).await) })?;
-    streams.out.flush()?;
+    let interrupt = Interrupt::listen()?;
+    let done = block_on(async { Ok(consume(&plan, &options, &interrupt, &mut count, streams).await) })?;
+
     let stopped = format!("Error processing message, terminating consumer process:  ({CLASS})");
     let code = match done {
-        Ok(()) => 0,
+        Ok(()) => interrupt.signal().map_or(0, |signal| signal.exit_code()),
         Err(ConsumeError::Timeout | ConsumeError::Stalled) => {
             let timeout = "org.apache.kafka.common.errors.TimeoutException";
             log4j("ERROR", format!("{stopped}\n{timeout}"), streams.err)?;
             0
         }
-        Err(ConsumeError::Closed) => {
+        Err(ConsumeError::Unwritable(error)) => {
             writeln!(streams.err, "Unable to write to standard out, closing consumer.")?;
-            0
+            u8::from(error.kind() != io::ErrorKind::BrokenPipe)
         }
         Err(ConsumeError::Poll(failure)) => {
             log4j("ERROR", format!("{stopped}\n{failure}"), streams.err)?;
@@ -242,8 +246,8 @@ enum ConsumeError {
     Timeout,
     /// The timeout interrupted a poll that was waiting for a broker.
     Stalled,
-    /// The reader closed stdout.
-    Closed,
+    /// Stdout is closed or full.
+    Unwritable(io::Error),
     /// A poll error. It is logged, and the tool still exits with 0.
     Poll(Failure),
     /// A setup error.
@@ -253,25 +257,58 @@ enum ConsumeError {
 }
 
 impl From<io::Error> for ConsumeError {
-    fn from(_: io::Error) -> ConsumeError {
-        ConsumeError::Closed
+    fn from(error: io::Error) -> ConsumeError {
+        ConsumeError::Unwritable(error)
+    }
+}
+
+impl From<ClientError> for ConsumeError {
+    fn from(error: ClientError) -> ConsumeError {
+        ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch"))
     }
 }
 
 async fn consume(
     plan: &Plan,
     options: &Options,
+    interrupt: &Interrupt,
     count: &mut u64,
     streams: &mut Streams<'_>,
 ) -> Result<(), ConsumeError> {
-    let fatal = |error: logbus_client::ClientError| {
+    let Opened { mut consumer, commits, limit } = tokio::select! {
+        opened = open(plan, options) => opened?,
+        _ = interrupt.wait() => return Ok(()),
+    };
+
+    let skips_errors = options.has("skip-message-on-error");
+    let out = Output::new(streams.out);
+    let mut reader = Reader { plan, interrupt, limit, skips_errors, commits, count, out, err: streams.err };
+    let result = reader.read(&mut consumer).await;
+
+    // A broker that has stalled a poll would stall this too.
+    let limit = if matches!(result, Err(ConsumeError::Stalled)) { SHORT_WAIT } else { CLOSE_TIMEOUT };
+    consumer.seek_to_unused();
+    reader.commit(&mut consumer, limit).await;
+    let _ = tokio::time::timeout(limit, consumer.close()).await;
+    result
+}
+
+/// A consumer that has not polled yet.
+struct Opened {
+    consumer: Consumer,
+    commits: Option<Commits>,
+    limit: Option<i64>,
+}
+
+async fn open(plan: &Plan, options: &Options) -> Result<Opened, ConsumeError> {
+    let fatal = |error: ClientError| {
         ConsumeError::Fatal(Failure::from_ops_error(&OpsError::Client(error), "consumer"))
     };
     let illegal =
         |error: OptionError| ConsumeError::Fatal(Failure::new("joptsimple.OptionException", error.to_string()));
     let bootstrap = options.value("bootstrap-server").map_err(illegal)?;
     let config = resolved(bootstrap, &plan.properties).map_err(fatal)?.patient();
-    let settings = ConsumerConfig::from_properties(&plan.properties).map_err(fatal)?;
+    let mut settings = ConsumerConfig::from_properties(&plan.properties).map_err(fatal)?;
     let cluster = Cluster::new(config);
     let late =
         |error: OptionError| ConsumeError::AfterSetup(Failure::new("joptsimple.OptionException", error.to_string()));
@@ -284,12 +321,16 @@ async fn consume(
         Some(pattern) => matching_topics(&cluster, pattern, &settings).await?,
         None => vec![options.value("topic").map_err(illegal)?.unwrap_or_default().to_owned()],
     };
-    let mut consumer = match plan.partition {
+    let mut commits = None;
+    let consumer = match plan.partition {
         Some(partition) => {
             let at = topics.into_iter().map(|topic| ((topic, partition), plan.start)).collect();
             Consumer::assign(cluster, settings, at).await.map_err(fatal)?
         }
-        None if settings.group.is_some() => Consumer::subscribe(cluster, settings, topics).map_err(fatal)?,
+        None if settings.group.is_some() => {
+            commits = Commits::take_over(&mut settings);
+            Consumer::subscribe(cluster, settings, topics).map_err(fatal)?
+        }
         None => {
             // Without a group there are no other members, so assign every partition.
             let start = settings.reset.unwrap_or(StartAt::Latest);
@@ -301,13 +342,7 @@ async fn consume(
             Consumer::assign(cluster, settings, at).await.map_err(fatal)?
         }
     };
-    let result = poll_loop(plan, &mut consumer, limit, count, options.has("skip-message-on-error"), streams).await;
-    // An interrupted poll may have fetched records that were not printed, and closing would commit them.
-    if !matches!(result, Err(ConsumeError::Stalled)) {
-        consumer.seek_to_unused();
-        let _ = tokio::time::timeout(CLOSE_TIMEOUT, consumer.close()).await;
-    }
-    result
+    Ok(Opened { consumer, commits, limit })
 }
 
 async fn matching_topics(
@@ -321,103 +356,135 @@ async fn matching_topics(
     topics.map_err(|error| ConsumeError::Fatal(Failure::from_ops_error(&error.into(), "listTopics")))
 }
 
-async fn poll_loop(
-    plan: &Plan,
-    consumer: &mut Consumer,
+/// Prints the records of a consumer.
+struct Reader<'a> {
+    plan: &'a Plan,
+    interrupt: &'a Interrupt,
     limit: Option<i64>,
-    count: &mut u64,
-    skip_errors: bool,
-    streams: &mut Streams<'_>,
-) -> Result<(), ConsumeError> {
-    let limit_reached = |count: u64| limit.is_some_and(|limit| limit >= 0 && count >= limit.unsigned_abs());
-    let mut last = Instant::now();
-    let raw = logbus_records::Decoder::raw();
-    let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
-    while !limit_reached(*count) {
-        let poll_timeout = Duration::from_millis(100).min(plan.timeout.unwrap_or(Duration::MAX));
-        let left = plan.timeout.map_or(Duration::MAX, |timeout| timeout.saturating_sub(last.elapsed()));
-        let fetched = tokio::select! {
-            fetched = poll_within(left, consumer.poll(poll_timeout)) => fetched.ok_or(ConsumeError::Stalled)?,
-            _ = &mut interrupted => return Ok(()),
-        };
-        let fetched = fetched.map_err(|error| ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch")))?;
-        for warning in consumer.take_warnings() {
-            log4j("WARN", warning, streams.err)?;
-        }
-        if fetched.is_empty() {
-            streams.out.flush()?;
-            report::flush();
-            if plan.timeout.is_some_and(|timeout| last.elapsed() > timeout) {
+    skips_errors: bool,
+    commits: Option<Commits>,
+    count: &'a mut u64,
+    out: Output<'a>,
+    err: &'a mut dyn io::Write,
+}
+
+impl Reader<'_> {
+    fn must_stop(&self) -> bool {
+        self.limit.is_some_and(|limit| limit >= 0 && *self.count >= limit.unsigned_abs()) || self.interrupt.is_set()
+    }
+
+    async fn read(&mut self, consumer: &mut Consumer) -> Result<(), ConsumeError> {
+        let interrupt = self.interrupt;
+        let mut last = Instant::now();
+        while !self.must_stop() {
+            let fetched = tokio::select! {
+                fetched = self.poll(consumer, &mut last) => fetched?,
+                _ = interrupt.wait() => return Ok(()),
+            };
+
+            let printed = fetched.iter().try_for_each(|records| self.print(records, consumer));
+            self.out.flush()?;
+            printed?;
+            if let Some(commits) = &mut self.commits {
+                commits.after_flush(consumer, self.out.bytes());
+            }
+
+            if let Some(decoder) = self.plan.formatter.decoder() {
+                schemas::log_warnings(decoder, self.err)?;
+            }
+            if !fetched.is_empty() {
+                last = Instant::now();
+            } else if self.plan.timeout.is_some_and(|timeout| last.elapsed() > timeout) {
                 return Err(ConsumeError::Timeout);
             }
-            continue;
         }
-        for records in fetched {
-            if limit_reached(*count) {
-                // Do not commit records that were not printed.
-                consumer.used_until(&records.topic, records.partition, records.start());
-                continue;
-            }
-            let mut failed = None;
-            let spans: Vec<(i64, TimestampType)> = batches(records.raw())
-                .map_while(Result::ok)
-                .map(|(header, _)| (header.last_offset().0, header.timestamp_type()))
-                .collect();
-            let timestamp_type = |offset: i64| {
-                let batch = spans.partition_point(|(last, _)| *last < offset);
-                spans.get(batch).map_or(TimestampType::CreateTime, |(_, timestamp_type)| *timestamp_type)
-            };
-            let next = records.for_each(|record| {
-                if limit_reached(*count) {
-                    return false;
-                }
-                *count += 1;
-                let written = if report::is_json() {
-                    report::line(|| {
-                        let decoder = plan.formatter.decoder().unwrap_or(&raw);
-                        logbus_cli_common::record_json::decoded_document(
-                            &records.topic,
-                            records.partition,
-                            record,
-                            decoder,
-                        )
-                    });
-                    if report::is_output_closed() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
-                } else {
-                    report::line(|| serde_json::Value::Null);
-                    plan.formatter.write(
-                        &records.topic,
-                        records.partition,
-                        timestamp_type(record.offset.0),
-                        record,
-                        None,
-                        streams.out,
-                    )
-                };
-                match written {
-                    Ok(()) => !limit_reached(*count),
-                    Err(error) if error.kind() == io::ErrorKind::InvalidData && skip_errors => true,
-                    Err(error) => {
-                        failed = Some(error);
-                        false
-                    }
-                }
-            });
-            let next = next.map_err(|error| ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch")))?;
-            match failed {
-                Some(error) if error.kind() == io::ErrorKind::InvalidData => {
-                    let failure =
-                        Failure::new("org.apache.kafka.common.errors.SerializationException", error.to_string());
-                    return Err(ConsumeError::Fatal(failure));
-                }
-                Some(_) => return Err(ConsumeError::Closed),
-                None => consumer.used_until(&records.topic, records.partition, next),
-            }
-        }
-        if let Some(decoder) = plan.formatter.decoder() {
-            schemas::log_warnings(decoder, streams.err)?;
-        }
-        last = Instant::now();
+        Ok(())
     }
-    Ok(())
+
+    /// Polls once. `last` is the start of the timeout, which a rebalance restarts.
+    async fn poll(&mut self, consumer: &mut Consumer, last: &mut Instant) -> Result<Vec<PartitionRecords>, ConsumeError> {
+        let timeout = self.plan.timeout.unwrap_or(Duration::MAX);
+        let polling = consumer.poll(timeout.min(Duration::from_millis(100)));
+        let fetched = poll_within(timeout.saturating_sub(last.elapsed()), polling).await.ok_or(ConsumeError::Stalled)??;
+        for warning in consumer.take_warnings() {
+            log4j("WARN", warning, self.err)?;
+        }
+
+        let rebalances = consumer.take_rebalances();
+        if let Some(commits) = &mut self.commits {
+            commits.after_poll(consumer, &rebalances, &fetched).await?;
+        }
+        if !rebalances.is_empty() {
+            *last = Instant::now();
+        }
+        Ok(fetched)
+    }
+
+    /// Prints records, and moves the consumer to the first one that it has left.
+    fn print(&mut self, records: &PartitionRecords, consumer: &mut Consumer) -> Result<(), ConsumeError> {
+        let topic = records.topic.as_str();
+        let partition = records.partition;
+        if self.must_stop() {
+            consumer.used_until(topic, partition, records.start());
+            return Ok(());
+        }
+
+        let spans: Vec<(i64, TimestampType)> = batches(records.raw())
+            .map_while(Result::ok)
+            .map(|(header, _)| (header.last_offset().0, header.timestamp_type()))
+            .collect();
+        let timestamp_type = |offset: i64| {
+            let batch = spans.partition_point(|(last, _)| *last < offset);
+            spans.get(batch).map_or(TimestampType::CreateTime, |(_, timestamp_type)| *timestamp_type)
+        };
+
+        let formatter = &self.plan.formatter;
+        let raw = logbus_records::Decoder::raw();
+        let mut failed = None;
+        let next = records.for_each(|record| {
+            *self.count += 1;
+            let written = if report::is_json() {
+                let decoder = formatter.decoder().unwrap_or(&raw);
+                self.out.write_json(|| logbus_cli_common::record_json::decoded_document(topic, partition, record, decoder))
+            } else {
+                report::count_success();
+                formatter.write(topic, partition, timestamp_type(record.offset.0), record, None, &mut self.out.text)
+            };
+
+            match written {
+                Err(error) if error.kind() != io::ErrorKind::InvalidData || !self.skips_errors => {
+                    failed = Some(error);
+                    false
+                }
+                _ => !self.must_stop(),
+            }
+        })?;
+
+        match failed {
+            Some(error) if error.kind() == io::ErrorKind::InvalidData => {
+                let class = "org.apache.kafka.common.errors.SerializationException";
+                Err(ConsumeError::Fatal(Failure::new(class, error.to_string())))
+            }
+            Some(error) => Err(error.into()),
+            None => {
+                consumer.used_until(topic, partition, next);
+                Ok(())
+            }
+        }
+    }
+
+    /// Commits what the reader of stdout has taken. Like Java's consumer, it only logs a failure.
+    async fn commit(&mut self, consumer: &mut Consumer, limit: Duration) {
+        let Some(commits) = &mut self.commits else { return };
+        let cause = match tokio::time::timeout(limit, commits.finish(consumer, self.interrupt, limit / 2)).await {
+            Ok(Ok(Outcome::Committed | Outcome::Closed)) => return,
+            Ok(Ok(Outcome::Unread)) => "the reader of standard out has not taken them".to_owned(),
+            Ok(Ok(Outcome::Prevented)) | Err(_) => "a rebalance or an outage has prevented that".to_owned(),
+            Ok(Err(error)) => error.to_string(),
+        };
+
+        let text = format!("The last records are not committed and will be read again: {cause}");
+        report::missing(&text);
+        let _ = log4j("WARN", text, self.err);
+    }
 }

@@ -1,11 +1,16 @@
 //! `kafka-console-share-consumer.sh` (`org.apache.kafka.tools.consumer.ConsoleShareConsumer`).
 
+use std::collections::VecDeque;
 use std::io;
 use std::time::{Duration, Instant};
 
 use crate::console::formatter::Formatter;
 use crate::console::options as reading;
+use crate::console::output::Output;
 use crate::waiting::{CLOSE_TIMEOUT, poll_within, wait_for_broker};
+use logbus_cli_common::commits::SHORT_WAIT;
+use logbus_cli_common::interrupt::Interrupt;
+use logbus_cli_common::pipe;
 use logbus_client::{Acknowledge, Cluster, Properties, ShareConfig, ShareConsumer, ShareRecords};
 use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
@@ -58,8 +63,10 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
     let plan = Plan::from_options(&options, streams)?;
     let mut count = 0;
-    let done = block_on(async { Ok(consume(&plan, &options, &mut count, streams).await) })?;
-    streams.out.flush()?;
+    let interrupt = Interrupt::listen()?;
+    let done = block_on(async { Ok(consume(&plan, &options, &interrupt, &mut count, streams).await) })?;
+
+    let mut code = interrupt.signal().map_or(0, |signal| signal.exit_code());
     let fatal = match done {
         Ok(()) => None,
         Err(ConsumeError::Timeout) => {
@@ -71,8 +78,9 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             )?;
             None
         }
-        Err(ConsumeError::Closed) => {
+        Err(ConsumeError::Unwritable(error)) => {
             writeln!(streams.err, "Unable to write to standard out, closing consumer.")?;
+            code = u8::from(error.kind() != io::ErrorKind::BrokenPipe);
             None
         }
         Err(ConsumeError::Poll(failure)) => {
@@ -94,7 +102,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     if options.has("enable-systest-events") {
         writeln!(streams.out, "shutdown_complete")?;
     }
-    Ok(())
+    if code == 0 { Ok(()) } else { Err(Stop::Exit(code)) }
 }
 
 fn termination_message(what: &str) -> String {
@@ -180,8 +188,8 @@ fn group_id(options: &Options, file: &Properties, pairs: &[(String, String)]) ->
 /// The reason why consuming stopped early.
 enum ConsumeError {
     Timeout,
-    /// The reader closed stdout.
-    Closed,
+    /// Stdout is closed or full.
+    Unwritable(io::Error),
     /// A poll error. It is logged, and the tool still exits with 0.
     Poll(Failure),
     /// An error before the consumer was created.
@@ -191,14 +199,15 @@ enum ConsumeError {
 }
 
 impl From<io::Error> for ConsumeError {
-    fn from(_: io::Error) -> ConsumeError {
-        ConsumeError::Closed
+    fn from(error: io::Error) -> ConsumeError {
+        ConsumeError::Unwritable(error)
     }
 }
 
 async fn consume(
     plan: &Plan,
     options: &Options,
+    interrupt: &Interrupt,
     count: &mut u64,
     streams: &mut Streams<'_>,
 ) -> Result<(), ConsumeError> {
@@ -212,107 +221,162 @@ async fn consume(
     let config = resolved(bootstrap, &plan.properties).map_err(setup)?.patient();
     let settings = ShareConfig::from_properties(&plan.properties).map_err(setup)?;
     let cluster = Cluster::new(config);
-    let mut consumer = ShareConsumer::subscribe(cluster.clone(), settings, vec![plan.topic.clone()]);
-    let result = match options.number::<i32>("max-messages") {
-        Ok(limit) => {
-            // -1 means no limit. Any other negative value acts like 0.
-            let limit = limit.filter(|limit| *limit != -1).map(|limit| u64::try_from(limit).unwrap_or(0));
-            if limit != Some(0) && !wait_for_broker(&cluster, timeout.unwrap_or(Duration::MAX)).await {
-                return Err(ConsumeError::Timeout);
-            }
-            let reader = Reader { plan, limit, timeout, rejects_errors: options.has("reject-message-on-error") };
-            reader.read(&mut consumer, count, streams).await
+
+    // -1 means no limit. Any other negative value acts like 0.
+    let limit = options.number::<i32>("max-messages").map_err(|error| ConsumeError::Fatal(illegal(error)))?;
+    let limit = limit.filter(|limit| *limit != -1).map(|limit| u64::try_from(limit).unwrap_or(0));
+    if limit != Some(0) {
+        let has_responded = tokio::select! {
+            has_responded = wait_for_broker(&cluster, timeout.unwrap_or(Duration::MAX)) => has_responded,
+            _ = interrupt.wait() => return Ok(()),
+        };
+        if !has_responded {
+            return Err(ConsumeError::Timeout);
         }
-        Err(error) => Err(ConsumeError::Fatal(illegal(error))),
+    }
+
+    let mut consumer = ShareConsumer::subscribe(cluster, settings, vec![plan.topic.clone()]);
+    let mut reader = Reader {
+        plan,
+        interrupt,
+        limit,
+        timeout,
+        rejects_errors: options.has("reject-message-on-error"),
+        count,
+        out: Output::new(streams.out),
+        err: streams.err,
+        pipe: pipe::Reader::of_stdout(),
+        flushed: 0,
+        printed: VecDeque::new(),
     };
-    // A failure to close does not affect the records that were printed.
+    let result = reader.read(&mut consumer).await;
+    reader.acknowledge_last(&mut consumer).await;
+
+    // Closing releases the other records. A failure to close does not affect those that were printed.
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, consumer.close()).await;
     result
 }
 
+/// The printed records of a partition, which are not acknowledged yet.
+struct Printed {
+    topic: String,
+    partition: i32,
+    verdicts: Vec<(i64, Acknowledge)>,
+    /// The size of the output after the last of them.
+    bytes: u64,
+}
+
+/// Prints records, and acknowledges those that the reader of stdout has taken.
 struct Reader<'a> {
     plan: &'a Plan,
+    interrupt: &'a Interrupt,
     limit: Option<u64>,
     timeout: Option<Duration>,
     rejects_errors: bool,
+    count: &'a mut u64,
+    out: Output<'a>,
+    err: &'a mut dyn io::Write,
+    pipe: pipe::Reader,
+    /// The size of the output at the last flush that has succeeded.
+    flushed: u64,
+    printed: VecDeque<Printed>,
 }
 
 impl Reader<'_> {
-    fn limit_reached(&self, count: u64) -> bool {
-        self.limit.is_some_and(|limit| count >= limit)
+    fn must_stop(&self) -> bool {
+        self.limit.is_some_and(|limit| *self.count >= limit) || self.interrupt.is_set()
     }
 
-    async fn read(
-        &self,
-        consumer: &mut ShareConsumer,
-        count: &mut u64,
-        streams: &mut Streams<'_>,
-    ) -> Result<(), ConsumeError> {
+    async fn read(&mut self, consumer: &mut ShareConsumer) -> Result<(), ConsumeError> {
         let failed = |error: logbus_client::ClientError| {
             ConsumeError::Poll(Failure::from_ops_error(&OpsError::Client(error), "fetch"))
         };
         let mut last = Instant::now();
-        let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
-        while !self.limit_reached(*count) {
+        while !self.must_stop() {
             let poll_timeout = Duration::from_millis(100).min(self.timeout.unwrap_or(Duration::MAX));
             let left = self.timeout.map_or(Duration::MAX, |timeout| timeout.saturating_sub(last.elapsed()));
             let polled = tokio::select! {
                 polled = poll_within(left, consumer.poll(poll_timeout)) => {
                     polled.ok_or(ConsumeError::Timeout)?.map_err(failed)?
                 }
-                _ = &mut interrupted => return Ok(()),
+                _ = self.interrupt.wait() => return Ok(()),
             };
-            if polled.is_empty() {
-                streams.out.flush()?;
-                report::flush();
-                if self.timeout.is_some_and(|timeout| last.elapsed() > timeout) {
-                    return Err(ConsumeError::Timeout);
-                }
-                continue;
+
+            let printed = polled.iter().try_for_each(|records| self.print(records));
+            if !matches!(printed, Err(ConsumeError::Unwritable(_))) {
+                self.out.flush()?;
+                self.flushed = self.out.bytes();
             }
-            for records in polled {
-                self.print(&records, consumer, count, streams)?;
+            printed?;
+
+            // An acknowledgement cannot be taken back, and the broker sends no more records while too many lack one.
+            // So this waits for the reader here, and not in a fetch.
+            if let Some(oldest) = self.printed.front().filter(|_| self.printed.len() > polled.len()) {
+                self.pipe.wait_for(oldest.bytes, self.flushed, SHORT_WAIT).await;
             }
-            last = Instant::now();
+            self.acknowledge_taken(consumer);
+            if self.pipe.is_gone() && !self.interrupt.is_set() {
+                return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
+            }
+
+            if !polled.is_empty() {
+                last = Instant::now();
+            } else if self.timeout.is_some_and(|timeout| last.elapsed() > timeout) {
+                return Err(ConsumeError::Timeout);
+            }
         }
         Ok(())
     }
 
-    /// Prints and acknowledges records until the message limit is reached.
-    fn print(
-        &self,
-        records: &ShareRecords,
-        consumer: &mut ShareConsumer,
-        count: &mut u64,
-        streams: &mut Streams<'_>,
-    ) -> Result<(), ConsumeError> {
-        if self.limit_reached(*count) {
+    fn acknowledge_taken(&mut self, consumer: &mut ShareConsumer) {
+        self.pipe.check(self.flushed);
+        while let Some(printed) = self.printed.pop_front_if(|printed| printed.bytes <= self.pipe.taken()) {
+            for (offset, verdict) in printed.verdicts {
+                consumer.acknowledge(&printed.topic, printed.partition, offset, verdict);
+            }
+        }
+    }
+
+    /// Waits for the reader of stdout, and acknowledges what it has taken.
+    async fn acknowledge_last(&mut self, consumer: &mut ShareConsumer) {
+        tokio::select! {
+            () = self.pipe.wait(self.flushed, CLOSE_TIMEOUT) => {}
+            _ = self.interrupt.wait() => {}
+        }
+        self.pipe.wait(self.flushed, SHORT_WAIT).await;
+        self.acknowledge_taken(consumer);
+    }
+
+    /// Prints records until the message limit is reached.
+    fn print(&mut self, records: &ShareRecords) -> Result<(), ConsumeError> {
+        if self.must_stop() {
             return Ok(());
         }
+
         let topic = records.topic.as_str();
         let partition = records.partition;
+        let mut verdicts = Vec::new();
         let mut failed: Option<io::Error> = None;
-        let mut logged: io::Result<()> = Ok(());
         let read = records.for_each(|delivery| {
-            *count += 1;
-            let offset = delivery.record.offset.0;
+            *self.count += 1;
             let delivered = Some(delivery.delivery_count);
             let written = if report::is_json() {
-                report::line(|| {
+                self.out.write_json(|| {
                     let mut document = logbus_cli_common::record_json::document(topic, partition, delivery.record);
                     document["delivery_count"] = delivery.delivery_count.into();
                     document
-                });
-                if report::is_output_closed() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
+                })
             } else {
                 report::count_success();
-                self.plan.formatter.write(topic, partition, delivery.times, delivery.record, delivered, streams.out)
+                let out = &mut self.out.text;
+                self.plan.formatter.write(topic, partition, delivery.times, delivery.record, delivered, out)
             };
-            let ack_type = match written {
+
+            let verdict = match written {
                 Ok(()) => self.plan.ack_type,
                 Err(error) if error.kind() == io::ErrorKind::InvalidData && self.rejects_errors => {
                     let text = format!("Error processing message, rejecting this message:  ({CLASS})\n{error}");
-                    logged = log4j("ERROR", text, streams.err);
+                    failed = log4j("ERROR", text, self.err).err();
                     Acknowledge::Reject
                 }
                 Err(error) => {
@@ -320,18 +384,22 @@ impl Reader<'_> {
                     return false;
                 }
             };
-            consumer.acknowledge(topic, partition, offset, ack_type);
-            logged.is_ok() && !self.limit_reached(*count)
+            verdicts.push((delivery.record.offset.0, verdict));
+            failed.is_none() && !self.must_stop()
         });
-        read.map_err(|error| ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch")))?;
-        logged?;
+
+        let printed = Printed { topic: topic.to_owned(), partition, verdicts, bytes: self.out.bytes() };
         match failed {
-            Some(error) if error.kind() == io::ErrorKind::InvalidData => {
+            Some(error) if error.kind() != io::ErrorKind::InvalidData => Err(error.into()),
+            Some(error) => {
+                self.printed.push_back(printed);
                 let class = "org.apache.kafka.common.errors.SerializationException";
                 Err(ConsumeError::Fatal(Failure::new(class, error.to_string())))
             }
-            Some(_) => Err(ConsumeError::Closed),
-            None => Ok(()),
+            None => {
+                self.printed.push_back(printed);
+                read.map(drop).map_err(|error| ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch")))
+            }
         }
     }
 }

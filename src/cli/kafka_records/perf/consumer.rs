@@ -5,7 +5,8 @@ use std::time::Duration;
 use crate::console::options as reading;
 use crate::perf::consumer_report::{Report, header};
 use crate::perf::options as measuring;
-use crate::waiting::is_retriable;
+use crate::waiting::{CLOSE_TIMEOUT, is_retriable};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Target,
 };
@@ -116,11 +117,9 @@ impl Plan {
     }
 
     async fn run(self, options: &Options, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let failed =
-            |error: ClientError| to_stop(Failure::from_ops_error(&OpsError::Client(error), "consumer").message);
         let mut report = Report::new(self.interval, options.has("show-detailed-stats"), &self.dates);
         let cluster = Cluster::new(self.client.clone());
-        let mut last_received = millis();
+        let last_received = millis();
         let topics = loop {
             let left = Duration::from_millis((self.timeout - (millis() - last_received)).max(0).unsigned_abs() + 100);
             let Ok(found) = tokio::time::timeout(left, topics(&cluster, options, &self.consumer)).await else {
@@ -136,37 +135,51 @@ impl Plan {
                 Err(error) => return Err(failed(error)),
             }
         };
-        if let Some(topics) = topics {
-            let mut consumer = Consumer::subscribe(cluster, self.consumer.clone(), topics).map_err(failed)?;
-            last_received = millis();
-            let mut now = last_received;
-            while report.records() < self.records && now - last_received <= self.timeout {
-                // A slow group join must not keep the tool running past its timeout.
-                let left =
-                    Duration::from_millis((self.timeout - (millis() - last_received)).max(0).unsigned_abs() + 100);
-                let polled = tokio::time::timeout(left, consumer.poll(Duration::from_millis(100))).await;
-                report.set_rebalance_time(consumer.rebalance_time());
-                match polled {
-                    Ok(Ok(fetched)) if fetched.is_empty() => {}
-                    Ok(Ok(fetched)) => {
-                        last_received = millis();
-                        self.count_records(fetched, &mut consumer, &mut report, streams)?;
-                    }
-                    Ok(Err(error)) if is_retriable(&error) => {
-                        self.warn_and_back_off(&error, last_received, streams).await?;
-                    }
-                    Ok(Err(error)) => return Err(failed(error)),
-                    Err(_) => break,
+        let Some(topics) = topics else { return self.finish(&report, true, streams) };
+
+        let interrupt = Interrupt::listen()?;
+        let mut consumer = Consumer::subscribe(cluster, self.consumer.clone(), topics).map_err(failed)?;
+        let measured = tokio::select! {
+            biased;
+            _ = interrupt.wait() => Ok(()),
+            measured = self.measure(&mut consumer, &mut report, streams) => measured,
+        };
+        let signal = interrupt.signal();
+        let reported = measured.and_then(|()| self.finish(&report, signal.is_none(), streams));
+
+        // A failure to close does not affect the measurements.
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, consumer.close()).await;
+        reported?;
+        signal.map_or(Ok(()), |signal| Err(Stop::Exit(signal.exit_code())))
+    }
+
+    /// Counts records until there are enough, or until the timeout.
+    async fn measure(
+        &self,
+        consumer: &mut Consumer,
+        report: &mut Report<'_>,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Stop> {
+        let mut last_received = millis();
+        while report.records() < self.records && millis() - last_received <= self.timeout {
+            // A slow group join must not keep the tool running past its timeout.
+            let left = Duration::from_millis((self.timeout - (millis() - last_received)).max(0).unsigned_abs() + 100);
+            let polled = tokio::time::timeout(left, consumer.poll(Duration::from_millis(100))).await;
+            report.set_rebalance_time(consumer.rebalance_time());
+            match polled {
+                Ok(Ok(fetched)) if fetched.is_empty() => {}
+                Ok(Ok(fetched)) => {
+                    last_received = millis();
+                    self.count_records(fetched, consumer, report, streams)?;
                 }
-                now = millis();
+                Ok(Err(error)) if is_retriable(&error) => {
+                    self.warn_and_back_off(&error, last_received, streams).await?;
+                }
+                Ok(Err(error)) => return Err(failed(error)),
+                Err(_) => break,
             }
-            let ended = millis();
-            self.finish(&report, ended, streams)?;
-            // A failure to close does not affect the measurements.
-            let _ = consumer.close().await;
-            return Ok(());
         }
-        self.finish(&report, millis(), streams)
+        Ok(())
     }
 
     /// Logs a connection error like the Java client, and backs off. Returns whether to retry.
@@ -217,8 +230,10 @@ impl Plan {
         Ok(())
     }
 
-    fn finish(&self, report: &Report<'_>, ended: i64, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        if report.records() < self.records {
+    /// Prints the summary. `has_ended` is `false` after a signal, when the timeout is not why records are missing.
+    fn finish(&self, report: &Report<'_>, has_ended: bool, streams: &mut Streams<'_>) -> Result<(), Stop> {
+        let ended = millis();
+        if has_ended && report.records() < self.records {
             writeln!(
                 streams.out,
                 "WARNING: Exiting before consuming the expected number of records: timeout ({} ms) exceeded. You can use the --timeout option to increase the timeout.",
@@ -230,6 +245,10 @@ impl Plan {
         }
         Ok(())
     }
+}
+
+fn failed(error: ClientError) -> Stop {
+    to_stop(Failure::from_ops_error(&OpsError::Client(error), "consumer").message)
 }
 
 /// Returns the topics to consume. The outer error may be retriable.

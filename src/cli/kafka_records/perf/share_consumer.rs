@@ -14,6 +14,7 @@ use serde_json::json;
 use crate::console::options as reading;
 use crate::perf::options as measuring;
 use crate::waiting::poll_within;
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::{ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer};
 use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
 use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
@@ -144,6 +145,7 @@ impl Plan {
     }
 
     async fn run(self, streams: &mut Streams<'_>) -> Result<(), Stop> {
+        let interrupt = Interrupt::listen()?;
         let (output, mut output_rx) = mpsc::unbounded_channel::<String>();
         let total = Arc::new(AtomicI64::new(0));
         let start = millis();
@@ -165,35 +167,64 @@ impl Plan {
             let wanted = self.records;
             let timeout = self.timeout;
             let reporting = self.reporting.clone();
+            let interrupt = interrupt.clone();
             readers.spawn(async move {
                 let mut reader = reader;
-                let read = reader.read(wanted, timeout, &reporting).await;
+                let read = tokio::select! {
+                    biased;
+                    _ = interrupt.wait() => Ok(()),
+                    read = reader.read(wanted, timeout, &reporting) => read,
+                };
                 (reader, read)
             });
         }
         drop(output);
         let mut done: Vec<Reader> = Vec::new();
-        let mut failed = None;
+        let mut result = Ok(());
         while done.len() < self.threads {
             tokio::select! {
-                Some(line) = output_rx.recv() => print_line(&line, streams)?,
+                Some(line) = output_rx.recv() => {
+                    result = result.and_then(|()| print_line(&line, streams));
+                    if result.is_err() {
+                        // The readers stop as they do when they have enough records.
+                        total.store(self.records, Ordering::Relaxed);
+                    }
+                }
                 Some(ended) = readers.join_next() => {
                     let (reader, read) = ended.map_err(to_stop)?;
-                    failed = failed.or(read.err());
+                    result = result.and(read.map_err(to_stop));
                     done.push(reader);
                 }
             }
         }
         while let Ok(line) = output_rx.try_recv() {
-            print_line(&line, streams)?;
+            result = result.and_then(|()| print_line(&line, streams));
         }
-        if let Some(failure) = failed {
-            return Err(to_stop(failure));
+
+        let signal = interrupt.signal();
+        if result.is_ok() {
+            result = self.finish(&mut done, start, signal.is_none(), streams).await;
         }
+        for reader in done {
+            // A failure to close does not affect the measurements.
+            let _ = reader.consumer.close().await;
+        }
+        result?;
+        signal.map_or(Ok(()), |signal| Err(Stop::Exit(signal.exit_code())))
+    }
+
+    /// Acknowledges the last records and prints the summary. `has_ended` is `false` after a signal.
+    async fn finish(
+        &self,
+        done: &mut [Reader],
+        start: i64,
+        has_ended: bool,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Stop> {
         done.sort_rows_by_key(|reader| reader.number);
         let end = millis();
         if self.by_consumer {
-            for reader in &done {
+            for reader in done.iter() {
                 let row = self.row(Some(reader.number), reader.bytes, reader.records, start, end);
                 let number = reader.number;
                 let client = &reader.client_id;
@@ -201,7 +232,7 @@ impl Plan {
             }
         }
         let records: i64 = done.iter().map(|reader| reader.records).sum();
-        if records < self.records {
+        if has_ended && records < self.records {
             report::missing(format!(
                 "received only {records} of {} records before the timeout of {} ms",
                 self.records, self.timeout
@@ -212,15 +243,11 @@ impl Plan {
                 self.timeout
             )?;
         }
-        for reader in &mut done {
+        for reader in done.iter_mut() {
             reader.consumer.commit().await.map_err(|error| to_stop(failure(error).message))?;
         }
         let bytes = done.iter().map(|reader| reader.bytes).sum();
         writeln!(streams.out, "{}", self.row(None, bytes, records, start, end))?;
-        for reader in done {
-            // A failure to close does not affect the measurements.
-            let _ = reader.consumer.close().await;
-        }
         Ok(())
     }
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
+use crate::verifiable::{Object, event, load_command_config, parse};
 use crate::waiting::{back_off, is_retriable};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::assignor::Assignor;
 use logbus_client::{
     At, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Rebalance, StartAt,
@@ -233,18 +234,40 @@ struct ConsumedRecord {
 
 impl Run {
     async fn run(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let mut signals = ShutdownSignals::listen()?;
+        let interrupt = Interrupt::listen()?;
         event(streams.out, "startup_complete", Object::default())?;
+        let consumed = self.consume(&interrupt, streams).await;
+
+        // The coordinator may be unreachable. The group then detects on its own that the member has left.
+        let _ = tokio::time::timeout(self.plan.close_timeout, self.consumer.close()).await;
+        let stopped = consumed?;
+
+        event(streams.out, "shutdown_complete", Object::default())?;
+        match stopped {
+            Some(code) => Err(Stop::Exit(code)),
+            // Kafka's tool also prints this after a normal exit, because the JVM runs its shutdown hook.
+            None => Ok(event(streams.out, "shutdown_requested", Object::default())?),
+        }
+    }
+
+    /// Reports records until the limit or an error. Returns the exit code of a signal that has stopped it.
+    async fn consume(&mut self, interrupt: &Interrupt, streams: &mut Streams<'_>) -> Result<Option<u8>, Stop> {
         let mut stopped = None;
         while !self.is_finished() {
             let polled = tokio::select! {
-                polled = self.consumer.poll(Duration::from_millis(100)) => polled,
-                code = signals.recv() => {
+                biased;
+                signal = interrupt.wait() => {
                     event(streams.out, "shutdown_requested", Object::default())?;
-                    stopped = Some(code);
+                    stopped = Some(signal.exit_code());
                     break;
                 }
+                polled = self.consumer.poll(Duration::from_millis(100)) => polled,
             };
+
+            // Records count as consumed only after they are reported.
+            for records in polled.iter().flatten() {
+                self.consumer.used_until(&records.topic, records.partition, records.start());
+            }
             self.report_rebalances(streams)?;
             let done = match polled {
                 Ok(records) => self.process_records(records, streams).await,
@@ -265,14 +288,7 @@ impl Run {
         if !assignment.is_empty() {
             partitions_event(streams, "partitions_revoked", &assignment)?;
         }
-        // The coordinator may be unreachable. The group then detects on its own that the member has left.
-        let _ = tokio::time::timeout(self.plan.close_timeout, self.consumer.close()).await;
-        event(streams.out, "shutdown_complete", Object::default())?;
-        match stopped {
-            Some(code) => Err(Stop::Exit(code)),
-            // Kafka's tool also prints this after a normal exit, because the JVM runs its shutdown hook.
-            None => Ok(event(streams.out, "shutdown_requested", Object::default())?),
-        }
+        Ok(stopped)
     }
 
     fn is_finished(&self) -> bool {
@@ -308,8 +324,6 @@ impl Run {
             if let Err(error) = read {
                 return Ok(Some(error));
             }
-            // Records count as consumed only after they are reported.
-            self.consumer.used_until(&records.topic, records.partition, records.start());
         }
         let mut all = all.into_iter();
         while !self.is_finished() {

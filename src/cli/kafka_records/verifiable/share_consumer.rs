@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::verifiable::{ShutdownSignals, print};
+use crate::verifiable::print;
 use crate::waiting::{poll_within, wait_for_broker};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::{
     Acknowledge, Acknowledged, ClientConfig, ClientError, Cluster, Properties, ShareConfig, ShareConsumer,
 };
@@ -208,30 +209,30 @@ impl Plan {
     }
 
     async fn run(self, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let mut signals = ShutdownSignals::listen()?;
+        let interrupt = Interrupt::listen()?;
         let cluster = Cluster::new(self.client.clone());
         let mut consumer = ShareConsumer::subscribe(cluster.clone(), self.share.clone(), vec![self.topic.clone()]);
         let mut acknowledged = 0;
         emit(streams, "startup_complete", ())?;
         let ended = tokio::select! {
             ended = self.consume(&cluster, &mut consumer, &mut acknowledged, streams) => ended.map(|()| None),
-            code = signals.recv() => Ok(Some(code)),
+            signal = interrupt.wait() => Ok(Some(signal.exit_code())),
         };
-        if matches!(ended, Ok(Some(_))) {
-            emit(streams, "shutdown_requested", ())?;
-        }
-        let code = match ended {
-            Ok(code) => code,
-            Err(ConsumeError::Io(error)) => return Err(Stop::Io(error)),
+        let stopped = match ended {
+            Ok(Some(code)) => emit(streams, "shutdown_requested", ()).map(|()| Some(code)),
+            Ok(None) => Ok(None),
+            Err(ConsumeError::Io(error)) => Err(error),
             Err(ConsumeError::Failed(failure)) => {
                 let text =
                     format!("Error during processing, terminating share consumer process:  ({CLASS})\n{failure}");
-                log4j("ERROR", text, streams.err)?;
-                None
+                log4j("ERROR", text, streams.err).map(|()| None)
             }
         };
+
         // The leaders may be unreachable. They then release the acquired records to other consumers on their own.
         let (last, _) = consumer.close().await;
+        let code = stopped?;
+
         report_acknowledgements(&last, &self.pattern, &mut acknowledged, streams)?;
         emit(streams, "shutdown_complete", ())?;
         match code {
@@ -279,6 +280,12 @@ impl Plan {
                 })?;
                 printed?;
             }
+            let partitions: Vec<Offsets<'_>> =
+                summaries.iter().map(|((t, p), offsets)| Offsets::new(t, *p, offsets)).collect();
+            let count = partitions.iter().map(|part| part.count).sum();
+            emit(streams, "records_consumed", Consumed { count, partitions })?;
+
+            // Only records that were reported are acknowledged.
             for ((topic, partition), offsets) in &summaries {
                 for &offset in offsets {
                     if let Some(verdict) = ack_type_for(&self.pattern, offset) {
@@ -286,10 +293,6 @@ impl Plan {
                     }
                 }
             }
-            let partitions: Vec<Offsets<'_>> =
-                summaries.iter().map(|((t, p), offsets)| Offsets::new(t, *p, offsets)).collect();
-            let count = partitions.iter().map(|part| part.count).sum();
-            emit(streams, "records_consumed", Consumed { count, partitions })?;
             if self.mode != AckMode::Auto {
                 consumer.commit().await?;
             }

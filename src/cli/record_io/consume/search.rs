@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use logbus_client::{ClientError, PartitionRecords};
 use logbus_records::{Decoder, Query};
+use logbus_transfer::time_range::TimeRange;
 
 /// The size of a poll from which a second thread saves more time than it costs.
 const MIN_PARALLEL_BYTES: usize = 256 << 10;
@@ -29,6 +30,7 @@ pub(crate) struct Match {
 /// Searches the records of a poll, with one partition at a time on each core. `end_of` returns the offset to stop before.
 pub(crate) fn search(
     query: &Query,
+    times: TimeRange,
     decoder: &Decoder,
     polled: &[PartitionRecords],
     end_of: &(dyn Fn(&PartitionRecords) -> i64 + Sync),
@@ -44,12 +46,13 @@ pub(crate) fn search(
             let mut scanned = 0;
             let end = end_of(records);
             let next = records.for_each(|record| {
-                let is_in_range = record.offset.0 < end;
+                let is_before_end = record.offset.0 < end;
+                let is_in_range = is_before_end && times.contains(record.timestamp.0);
                 scanned += u64::from(is_in_range);
                 if is_in_range && query.matches(decoder, &records.topic, record, &mut buffer) {
                     found.push(Match { offset: record.offset.0, scanned });
                 }
-                is_in_range
+                is_before_end
             });
             results.push((index, Matches { found, scanned, next }));
         }

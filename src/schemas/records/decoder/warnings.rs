@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use crate::Part;
+use logbus_model::Warning;
 
 /// Maximum number of different warnings of one decoder. Keys can take only half, so that those of values are seen.
 const MAX_WARNINGS: usize = 10;
@@ -24,8 +25,8 @@ impl Warnings {
         }
     }
 
-    pub fn take(&mut self) -> Vec<String> {
-        self.unread.drain(..).map(|(.., message)| message).collect()
+    pub fn take(&mut self) -> Vec<Warning> {
+        self.unread.drain(..).map(|(.., message)| Warning::observation(message)).collect()
     }
 
     pub fn withdraw(&mut self, part: Part) {

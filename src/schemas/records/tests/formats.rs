@@ -70,7 +70,7 @@ pub(crate) fn finds(decoder: &Decoder, key: &[u8], search: &str) -> bool {
         headers: Headers::default(),
         size_in_bytes: 0,
     };
-    Search::parse(search).unwrap().query.matches(decoder, "t", &record, &mut Vec::new())
+    Search::parse(search).unwrap().matches(decoder, "t", &record, &mut Vec::new())
 }
 
 fn with_file(kind: SchemaType, text: &str) -> Decoder {
@@ -156,7 +156,7 @@ fn a_search_finds_a_number_or_a_windowed_key_and_reports_one_that_it_cannot_read
         assert!(finds(&decoder, &key, search) && !finds(&decoder, &key, "key:43"), "{format}");
         let unnamed = Decoder::default();
         assert!(!finds(&unnamed, &key, search));
-        assert!(unnamed.failures() == 1 && unnamed.take_warnings()[0].contains("name its format"), "{format}");
+        assert!(unnamed.failures() == 1 && unnamed.take_warnings()[0].text.contains("name its format"), "{format}");
     }
 }
 

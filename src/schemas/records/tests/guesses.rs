@@ -99,7 +99,7 @@ fn apicurios_framing_is_recognized_for_a_schema_of_the_topic() {
     in_header.add_header(b"apicurio.value.globalId", Some(&data[1..9]));
     assert_eq!([read(&own, Part::Value, &data).unwrap(), read_source(&own, &in_header).unwrap()], [r#""a""#; 2]);
     assert_eq!(read(&other, Part::Value, &data).unwrap(), "plain");
-    assert!(other.take_warnings()[0].contains("name the format apicurio"));
+    assert!(other.take_warnings()[0].text.contains("name the format apicurio"));
     assert_eq!(read(&named(other, "apicurio"), Part::Value, &data).unwrap(), r#""a""#);
 }
 

@@ -4,7 +4,7 @@ use logbus_client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRec
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{Reader, lines_of, page, run};
+use super::{Reader, exits, lines_of, page, run};
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{Broker, wait_until};
 
@@ -83,9 +83,10 @@ fn the_last_records_of_a_transactional_topic_exclude_markers_and_aborted_records
 
     for (options, expected) in [
         ("--from -1", "v3\n"),
-        ("--from -3", "v2\naborted\nv3\n"),
-        ("--from -3 --read-committed", "v1\nv2\nv3\n"),
-        ("--from -5 --read-committed", "v0\nv1\nv2\nv3\n"),
+        ("--from -3 --read-uncommitted", "v2\naborted\nv3\n"),
+        ("--from -3", "v1\nv2\nv3\n"),
+        ("--from -5", "v0\nv1\nv2\nv3\n"),
+        ("--group drain", "v0\nv1\nv2\nv3\n"),
     ] {
         assert_eq!(run(&bootstrap, &format!("consume tx {options} --until end"), "").out, expected, "{options}");
     }
@@ -145,11 +146,8 @@ fn a_position_beyond_the_end_is_reported() {
     run(&bootstrap, "topics create t", "");
     run(&bootstrap, "produce t", "a\nb\n");
 
-    let search = run(&bootstrap, "consume t --from 1798924032 --grep a", "").err;
-    assert!(
-        search.contains("offset 1,798,924,032 is beyond the end, so the read starts at the end: t-0 at 2"),
-        "{search}"
-    );
+    let search = exits(2, &bootstrap, "consume t --from 1798924032 --grep a").err;
+    assert!(search.contains("offset 1,798,924,032 is beyond the end: t-0 at 2"), "{search}");
     assert!(search.contains("--from @1798924032"), "{search}");
     assert!(!run(&bootstrap, "consume t --from 2 --until end", "").err.contains("beyond"));
 
@@ -164,6 +162,29 @@ fn a_position_beyond_the_end_is_reported() {
     ] {
         assert_eq!(page(&daemon, "t", &format!("from={from}"))["warnings"], warnings, "{from}");
     }
+}
+
+#[test]
+fn a_time_range_selects_by_timestamp_when_timestamps_are_out_of_order() {
+    let broker = Broker::start();
+    let bootstrap = broker.bootstrap();
+    run(&bootstrap, "topics create t", "");
+
+    let now_ms = logbus_model::TimestampMs::now().0;
+    let minutes_ago = [("early", 180), ("first", 90), ("yesterday", 1440), ("late", 30), ("second", 80)];
+    let lines = minutes_ago.map(|(value, minutes)| json!({"value": value, "timestamp": now_ms - minutes * 60_000}));
+    run(&bootstrap, "produce t --input-format json", &lines.map(|line| format!("{line}\n")).concat());
+
+    for (options, expected) in [
+        ("--since -2h --until -1h", "first\nsecond\n"),
+        ("--since -2h --until -1h --grep e", "second\n"),
+        ("--since -2h --until end", "first\nlate\nsecond\n"),
+        ("--until -2h", "early\nyesterday\n"),
+        ("--until 2", "early\nfirst\n"),
+    ] {
+        assert_eq!(run(&bootstrap, &format!("consume t {options}"), "").out, expected, "{options}");
+    }
+    exits(2, &bootstrap, "consume t --since -1h --until -2h");
 }
 
 #[test]

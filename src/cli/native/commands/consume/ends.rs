@@ -7,8 +7,8 @@ use super::Until;
 use crate::error::{CliError, Exit};
 use crate::note;
 use crate::reporter::Reporter;
-use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, lookup_error};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_client::{At, ClientError, Cluster, Isolation};
+use logbus_model::{ErrorCode, Warning};
 use logbus_transfer::bounded::{Extents, Leaders, Omission, Outage, TRANSACTION_WAIT, hides_committed_records};
 
 /// The ends of a read.
@@ -20,14 +20,10 @@ pub(crate) struct Ends {
     held_back: BTreeMap<At, Range<i64>>,
     /// Whether there are committed records among those.
     hides_committed_records: bool,
-    /// The number of offsets in each partition that were deleted before they were read.
-    pub deleted: BTreeMap<At, u64>,
-    /// The number of offsets from the first record after the time of `--until` to the end.
-    pub after_time: u64,
 }
 
 impl Ends {
-    /// Looks up the offset at which each partition ends.
+    /// Looks up the offset at which each partition ends. A time does not move it, because timestamps may be out of order.
     pub async fn find(cluster: &Cluster, all: &[At], until: Until, isolation: Isolation) -> Result<Ends, CliError> {
         if let Until::Offset(offset) = until {
             return Ok(Ends { offsets: all.iter().map(|at| (at.clone(), offset)).collect(), ..Ends::default() });
@@ -39,30 +35,11 @@ impl Ends {
             Err(error) => return Err(read_error(cluster.check_way_to_leaders(all).await.err().unwrap_or(error))),
         };
 
-        let mut at_time = BTreeMap::new();
-        if let Until::Time(ms) = until {
-            let wanted: Vec<_> = all.iter().map(|at| (at.clone(), OffsetAt::Time(TimestampMs(ms)))).collect();
-            // Uncommitted records count, because they show whether the time is before those that are held back.
-            at_time = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
-        }
-
-        let mut ends = Ends::default();
-        for (at, extent) in extents.known() {
-            let (topic, partition) = at;
-            let limit = match at_time.get(at) {
-                Some(Err(code)) => return Err(read_error(lookup_error(&format!("{topic}-{partition}"), *code))),
-                Some(Ok(found)) if found.offset >= 0 => found.offset,
-                _ => i64::MAX,
-            };
-
-            let end = limit.min(extent.end);
-            ends.offsets.insert(at.clone(), end);
-            ends.after_time += end.abs_diff(extent.end);
-            if let Some(held) = extent.held_back_in(&(0..limit)) {
-                ends.held_back.insert(at.clone(), held);
-            }
-        }
-
+        let mut ends = Ends {
+            offsets: extents.known().map(|(at, extent)| (at.clone(), extent.end)).collect(),
+            held_back: extents.held_back().map(|(at, held)| (at.clone(), held)).collect(),
+            hides_committed_records: false,
+        };
         for (at, held) in &ends.held_back {
             if hides_committed_records(cluster, at, held).await {
                 ends.hides_committed_records = true;
@@ -72,13 +49,8 @@ impl Ends {
         Ok(ends)
     }
 
-    /// Reports what was left out. Records that are held back do not matter once `--max-messages` is reached.
-    pub fn report(&self, reporter: &mut Reporter, has_enough_records: bool) {
-        Omission::deleted(&self.deleted).iter().for_each(warn);
-        if has_enough_records {
-            return;
-        }
-
+    /// Reports the offsets that open transactions hold back. Their own records are not committed, so none is missing.
+    pub fn report(&self, reporter: &mut Reporter) {
         for omission in Omission::held_back(self.held_back.iter().map(|(at, held)| (at, held.clone()))) {
             if self.hides_committed_records { reporter.add(omission.shortfall()) } else { warn(&omission) }
         }
@@ -101,7 +73,7 @@ pub(crate) fn read_error(error: ClientError) -> CliError {
 
 /// Prints an omission as a warning with a hint.
 fn warn(omission: &Omission) {
-    note::warn(&[omission.fact()]);
+    note::warning(&Warning::observation(omission.fact()));
     note!("hint: {}", omission.hint());
 }
 

@@ -6,6 +6,7 @@ use super::ends::read_error;
 use crate::error::CliError;
 use crate::note;
 use logbus_client::Stall;
+use logbus_model::Warning;
 
 /// A shorter stall, such as a leader election, is not reported.
 const WARN_AFTER: Duration = Duration::from_secs(2);
@@ -43,7 +44,7 @@ impl Stalls {
         if since.elapsed() >= WARN_AFTER && self.reported.as_ref() != Some(&text) {
             let error = read_error(error.clone());
             progress.suspend(|| {
-                note::warn(&[format!("{}; retrying", error.to_string().trim_end_matches('.'))]);
+                note::warning(&Warning::retry(format!("{}; retrying", error.to_string().trim_end_matches('.'))));
 
                 // A bounded read prints the hint when it fails.
                 if self.timeout.is_none() {

@@ -1,4 +1,4 @@
-//! The commits of a search with `--group`. They skip the records that do not match, so they are treated like a reset.
+//! The commits of a search with `--commit`. They skip the records that do not match, so they are treated like a reset.
 
 use std::path::PathBuf;
 
@@ -6,6 +6,7 @@ use crate::error::CliError;
 use crate::note;
 use logbus_actions::{Context, Report, Undo, record};
 use logbus_client::{At, Cluster, read_text};
+use logbus_model::Warning;
 use logbus_ops::OpsError;
 use logbus_ops::groups::saved::{self, SavedOffsets};
 use logbus_ops::groups::undo_file;
@@ -16,14 +17,11 @@ pub(crate) struct Before {
     file: PathBuf,
 }
 
-/// Checks the profile, warns, and saves the group's offsets. Returns `None` if they cannot be stored on this machine.
+/// Checks the profile, and saves the group's offsets. Returns `None` if they cannot be stored on this machine.
 pub(crate) async fn prepare(cluster: &Cluster, group: &str, partitions: &[At]) -> Result<Option<Before>, CliError> {
     for (topic, _) in partitions {
         cluster.config().guard.check_commit(group, topic)?;
     }
-
-    note::warn(&[format!("this search commits offsets, so group {group} skips the records that do not match")]);
-    note!("hint: leave out --group to search without committing");
 
     // Not the name of a reset's file, which `groups undo-reset GROUP` would take for the last reset.
     let file = logbus_ops::undo::file(&format!("search-{group}"));
@@ -35,7 +33,8 @@ pub(crate) async fn prepare(cluster: &Cluster, group: &str, partitions: &[At]) -
         }
         // A script in a read-only container must still get its records.
         Err(OpsError::Blocked { .. }) => {
-            note::warn(&[format!("the search cannot be undone, because {} cannot be written", file.display())]);
+            let text = format!("the search cannot be undone, because {} cannot be written", file.display());
+            note::warning(&Warning::effect(text));
             note!("hint: set LOGBUS_UNDO_DIR to use another directory");
             Ok(None)
         }
