@@ -69,7 +69,7 @@ fn blocking_record(model: &Model, problem: &Finding) -> Option<String> {
     let details = model.details.as_ref().filter(|details| details.request == request)?;
 
     let record = match details.response.as_ref()? {
-        Ok(DetailsResponse::Records(records)) => records.iter().min_by_key(|record| record.offset)?,
+        Ok(DetailsResponse::Records(records, _)) => records.iter().min_by_key(|record| record.offset)?,
         Ok(_) => return None,
         Err(why) => return Some(format!("cannot read it: {why}")),
     };

@@ -109,7 +109,7 @@ pub(super) fn skip(model: &Model) -> Option<SkipRecord> {
 /// Returns the offset of the first record from `start` on, if the list cannot have left out an earlier one.
 fn first_listed_from(model: &Model, start: i64) -> Option<i64> {
     let Some(Open::Records(reading) | Open::Record(reading, _)) = &model.ui.open else { return None };
-    let Some(Ok(DetailsResponse::Records(records))) = &model.details.as_ref()?.response else { return None };
+    let Some(Ok(DetailsResponse::Records(records, _))) = &model.details.as_ref()?.response else { return None };
     if reading.from? > start || search::is_running(model) {
         return None;
     }
@@ -165,7 +165,7 @@ mod tests {
     fn listed(model: Model, offsets: &[i64]) -> Model {
         let request = model.details.as_ref().unwrap().request.clone();
         let records = offsets.iter().map(|&offset| ReadRecord { offset, ..Default::default() }).collect();
-        update(model, Event::DetailsLoaded(request, Ok(DetailsResponse::Records(records))))
+        update(model, Event::DetailsLoaded(request, Ok(DetailsResponse::Records(records, None))))
     }
 
     /// Opens the records of a group whose committed offset is 17.

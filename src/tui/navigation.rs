@@ -254,7 +254,7 @@ pub(super) fn on_details(model: &mut Model, request: &DetailsRequest, response: 
 pub(super) fn record_lines(model: &Model) -> Vec<String> {
     let Some(Open::Record(_, key)) = &model.ui.open else { return Vec::new() };
     let records = match model.details.as_ref().and_then(|details| details.response.as_ref()) {
-        Some(Ok(DetailsResponse::Records(records))) => records,
+        Some(Ok(DetailsResponse::Records(records, _))) => records,
         _ => return Vec::new(),
     };
     let found = records.iter().find(|record| rows::key_of(*record) == *key);
@@ -340,7 +340,7 @@ mod tests {
             ReadRecord { partition: 1, offset: 7, value: Some("a\nb".into()), value_bytes: 3, ..Default::default() };
         let request = DetailsRequest::Records(reading(Some(1), None));
         let model =
-            press(update(model, Event::DetailsLoaded(request, Ok(DetailsResponse::Records(vec![record])))), "\n");
+            press(update(model, Event::DetailsLoaded(request, Ok(DetailsResponse::Records(vec![record], None)))), "\n");
         assert_eq!(record_lines(&model)[3..], ["a", "b"]);
         let model = press(model, "<");
         assert_eq!((rows::keys(&model), model.effects.len()), (vec!["1/7".to_owned()], 2), "nothing is read again");
@@ -411,7 +411,7 @@ mod tests {
         };
         assert_eq!(requested("2\n", DetailsRequest::Topic("orders".into()), DetailsResponse::Topic(Vec::new())), 2);
         assert_eq!(
-            requested("2m", DetailsRequest::Records(reading(None, None)), DetailsResponse::Records(Vec::new())),
+            requested("2m", DetailsRequest::Records(reading(None, None)), DetailsResponse::Records(Vec::new(), None)),
             1
         );
     }

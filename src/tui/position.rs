@@ -27,7 +27,7 @@ pub(super) fn go_to_number(model: &mut Model, reading: Reading) {
 
 /// Returns the sentences to show instead of an empty list, if it starts beyond the end of the log.
 pub(super) fn beyond_end(model: &Model, reading: &Reading, progress: Option<&Progress>) -> Option<Vec<String>> {
-    let Some(Ok(DetailsResponse::Records(records))) = &model.details.as_ref()?.response else { return None };
+    let Some(Ok(DetailsResponse::Records(records, _))) = &model.details.as_ref()?.response else { return None };
     if !records.is_empty() {
         return None;
     }

@@ -92,7 +92,7 @@ pub(super) fn settings(model: &Model) -> Vec<Setting> {
 /// Returns the fetched records, filtered and sorted.
 pub(super) fn records(model: &Model) -> Vec<ReadRecord> {
     let rows = match model.details.as_ref().and_then(|details| details.response.as_ref()) {
-        Some(Ok(DetailsResponse::Records(records))) => records.clone(),
+        Some(Ok(DetailsResponse::Records(records, _))) => records.clone(),
         _ => Vec::new(),
     };
     filter_and_sort(model, model.ui.screen, rows, RECORD_SORTS)

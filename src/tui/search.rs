@@ -153,7 +153,7 @@ impl Searcher {
             self.shown = self.latest.take();
         }
         if let (Some(progress), Some(details)) = (&self.shown, &mut model.details) {
-            details.response = Some(Ok(DetailsResponse::Records(progress.records.clone())));
+            details.response = Some(Ok(DetailsResponse::Records(progress.records.clone(), None)));
         }
     }
 

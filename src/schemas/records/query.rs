@@ -272,7 +272,11 @@ impl FieldCondition {
 #[derive(Clone, Debug, Default)]
 pub struct Search {
     /// The conditions.
-    pub query: Query,
+    query: Query,
+    /// The words such as `amount>490`, each as text to find and as a field condition. One of the two must match.
+    comparisons: Vec<(Query, Query)>,
+    /// Whether to include the records of open and aborted transactions.
+    pub reads_uncommitted: bool,
     /// The position to start at.
     pub from: Option<String>,
     /// The position to stop before.
@@ -280,19 +284,20 @@ pub struct Search {
 }
 
 impl Search {
-    /// Parses words such as `key:K`, `header:NAME=VALUE`, `field:PATH=VALUE`, `grep:REGEX`, `from:POSITION` and
-    /// `until:POSITION`. Any other word is text to find, in any case. Quotes keep spaces in a word.
+    /// Parses words such as `key:K`, `header:NAME=VALUE`, `field:PATH=VALUE`, `grep:REGEX`, `from:POSITION`,
+    /// `until:POSITION` and `read:uncommitted`. Any other word is text to find, in any case, and one such as `amount>490`
+    /// also compares that field unless it is in quotes. Quotes keep spaces in a word.
     pub fn parse(line: &str) -> Result<Search, String> {
         let mut search = Search::default();
         let words = words(line)?;
         let count = words.len();
-        if words.iter().filter_map(|word| word.strip_prefix("grep:")).any(|text| text.len() > MAX_PATTERN_BYTES) {
+        if words.iter().filter_map(|word| word.text.strip_prefix("grep:")).any(|text| text.len() > MAX_PATTERN_BYTES) {
             return Err(format!("a regular expression is longer than {} KiB", MAX_PATTERN_BYTES >> 10));
         }
         if count > MAX_WORDS {
             return Err(format!("a search has at most {MAX_WORDS} words; put a longer text in quotes"));
         }
-        for word in words {
+        for Word { text: word, is_quoted } in words {
             let pair = |text: &str| {
                 let (name, value) =
                     text.split_once('=').ok_or(format!("`{word}` needs the form NAME=VALUE after the colon"))?;
@@ -306,14 +311,51 @@ impl Search {
                 Some(("grep", text)) => search.query.patterns.push(Query::pattern_within(text, count)?),
                 Some(("from", text)) => search.from = Some(text.to_owned()),
                 Some(("until", text)) => search.until = Some(text.to_owned()),
+                Some(("read", "uncommitted")) if !is_quoted => search.reads_uncommitted = true,
                 _ => {
                     let text = builder(&regex::escape(&word), count).case_insensitive(true).build();
-                    search.query.patterns.push(text.map_err(|_| "the search text is too long")?);
+                    let text = text.map_err(|_| "the search text is too long")?;
+                    match bare_comparison(&word).filter(|_| !is_quoted) {
+                        Some(field) => search.comparisons.push((
+                            Query { patterns: vec![text], ..Query::default() },
+                            Query { fields: vec![field], ..Query::default() },
+                        )),
+                        None => search.query.patterns.push(text),
+                    }
                 }
             }
         }
         Ok(search)
     }
+
+    /// Returns whether a record must meet any condition, apart from its position.
+    pub const fn has_conditions(&self) -> bool {
+        !self.query.is_empty() || !self.comparisons.is_empty()
+    }
+
+    /// Returns whether a record meets the conditions.
+    pub fn matches(&self, decoder: &Decoder, topic: &str, record: &Record<'_>, buffer: &mut Vec<u8>) -> bool {
+        let mut meets = |query: &Query| query.matches(decoder, topic, record, buffer);
+        meets(&self.query) && self.comparisons.iter().all(|(text, field)| meets(text) || meets(field))
+    }
+
+    /// See [`Query::unusable_fields`].
+    pub fn unusable_fields(&self) -> Vec<String> {
+        self.query.unusable_fields()
+    }
+
+    /// Describes each word that looks like a comparison, but could only be searched as text.
+    pub fn unusable_comparisons(&self) -> Vec<String> {
+        self.comparisons.iter().flat_map(|(_, field)| field.unusable_fields()).collect()
+    }
+}
+
+/// Returns the condition of a word that starts with a plain path and an operator.
+fn bare_comparison(word: &str) -> Option<FieldCondition> {
+    let (path, _, value) = Operator::split(word)?;
+    let is_path = path.starts_with(|c: char| c.is_alphabetic() || "_$.".contains(c))
+        && path.chars().all(|c| c.is_alphanumeric() || "_$.[]*-".contains(c));
+    Query::field(word).ok().filter(|_| is_path && !value.is_empty())
 }
 
 /// Maximum number of words in a search, which anyone who reads records can send to the daemon.
@@ -328,8 +370,15 @@ fn builder(pattern: &str, shares: usize) -> RegexBuilder {
     builder
 }
 
+/// A word of a search, without its quotes.
+struct Word {
+    text: String,
+    /// Whether all of it was in quotes.
+    is_quoted: bool,
+}
+
 /// Splits at spaces. A quote counts only at the start of a word or of its value, so that JSON can be typed as it is.
-fn words(line: &str) -> Result<Vec<String>, String> {
+fn words(line: &str) -> Result<Vec<Word>, String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
     while !rest.is_empty() {
@@ -346,7 +395,7 @@ fn words(line: &str) -> Result<Vec<String>, String> {
             }
             None => (rest[..end].to_owned(), &rest[end..]),
         };
-        words.push(word);
+        words.push(Word { text: word, is_quoted: quote == Some(0) });
         rest = after.trim_start();
     }
     Ok(words)
@@ -372,7 +421,7 @@ mod tests {
             headers: Headers::default(),
             size_in_bytes: 0,
         };
-        Search::parse(line).unwrap().query.matches(&Decoder::default(), "t", &record, &mut Vec::new())
+        Search::parse(line).unwrap().matches(&Decoder::default(), "t", &record, &mut Vec::new())
     }
 
     #[test]
@@ -421,9 +470,15 @@ mod tests {
     }
 
     #[test]
-    fn an_operator_in_a_name_a_value_or_a_plain_word_is_text() {
+    fn an_operator_in_a_name_a_value_or_a_quoted_word_is_text() {
         assert!(finds(r#"field:a>b=<c> a>b field:$."a>b">;"#));
-        assert!(!finds("price>1"));
+        assert!(!finds("'price>1'"));
+    }
+
+    #[test]
+    fn a_plain_word_with_an_operator_compares_the_field() {
+        assert!(finds("price>1 price<=12 items[].sku=B to='New York' at<2026-01-31T11:00:00Z"));
+        assert!(["price>12", "price!=12", "absent>1", "price>1 boston"].iter().all(|line| !finds(line)));
     }
 
     #[test]

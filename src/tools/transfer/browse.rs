@@ -1,4 +1,4 @@
-//! Pages through the committed records of a topic, with all partitions merged by timestamp.
+//! Pages through the records of a topic, with all partitions merged by timestamp. It reads committed ones by default.
 //!
 //! Nothing is kept between pages except the [`Cursor`]. Each leader is read independently of the others, with small
 //! fetches that grow only for the partitions that contribute to the page.
@@ -26,13 +26,11 @@ use self::requests::{LogOffsets, Offsets, Reply};
 use self::scan::{MAX_FETCH_BYTES, Scan};
 use crate::bounded::{Extent, Outage};
 use logbus_client::{At, BoxFuture, ClientError, Cluster, PositionCheck, StartAt, Topic};
-use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Warning};
 use logbus_ops::{OpsError, Result};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::fetch::FetchResponse;
 
-/// The beginning of the warning for a start time that no record has reached.
-pub const START_AFTER_END: &str = "the start time is after the last record of";
 /// Maximum number of partitions that are merged. It keeps the longest possible cursor below 64 KiB, the limit of a URL.
 const MAX_PARTITIONS: usize = 4_000;
 /// Maximum time for one page.
@@ -58,8 +56,10 @@ pub struct Page {
     /// The records that this page or an earlier one of the same read lacks, and why. The cursor does not skip the
     /// records of an unreachable partition.
     pub missing: Vec<String>,
-    /// The reasons why keys or values could not be decoded, each reported once by a decoder.
-    pub warnings: Vec<String>,
+    /// The reasons why keys or values are shown undecoded or why nothing matches, each reported once.
+    pub warnings: Vec<Warning>,
+    /// Says that the page is empty because the read starts after the last record.
+    pub beyond_end: Option<Warning>,
     /// The number of offsets that this page has advanced by.
     pub scanned: u64,
     /// The number of offsets that are left in the reachable partitions.
@@ -100,12 +100,17 @@ fn page_boxed<'f>(
         let requested_at = TimestampMs::now();
         let topic = cluster.topic(topic, true).await?;
         let cursor = match position {
-            Position::First { partition, start } => Cursor::new(&topic, partition, view.start(start)),
+            Position::First { partition, start } => {
+                let start = view.start(start);
+                let times = view.times_from(start).map_err(|error| OpsError::Invalid(error.to_string()))?;
+                Cursor::new(&topic, partition, start, times)
+            }
             Position::After(cursor) => cursor.resume(&topic).map_err(OpsError::Invalid)?,
         };
         // Searching takes CPU time, and the decoder blocks while it fetches a schema.
         let cluster = cluster.clone();
-        let view = view.clone();
+        let mut view = view.clone();
+        view.times = cursor.times;
         let runtime = tokio::runtime::Handle::current();
         let page = logbus_tasks::spawn_blocking(move || runtime.block_on(read(&cluster, &topic, cursor, limits, view)));
         let mut page = page.await.map_err(|error| OpsError::Invalid(format!("cannot read records: {error}")))??;
@@ -126,10 +131,15 @@ async fn read(cluster: &Cluster, topic: &Topic, cursor: Cursor, limits: Limits, 
         gaps.keep_held_back_of(waited);
     }
     page.missing.splice(0..0, gaps.report(&topic.name, page.cursor.as_mut()));
+
+    // Each undecoded field says so itself, and a search that it may have affected is reported as incomplete.
     page.warnings.extend(view.decoder.take_warnings());
     // A field is known to be in no record only if one page has covered the whole search.
     if !page.has_more && cursor.positions.iter().all(Option::is_none) {
-        page.warnings.extend(view.unusable_fields());
+        page.missing.extend(view.search.unusable_fields());
+        if page.records.is_empty() {
+            page.warnings.extend(view.search.unusable_comparisons().into_iter().map(Warning::observation));
+        }
     }
     Ok(page)
 }
@@ -256,7 +266,8 @@ impl Reader<'_> {
                 position: self.cursor.fetch_position(index),
                 current_epoch: self.epochs[&index],
             };
-            let request = requests::offsets(self.cluster.clone(), leader, partitions.iter().map(check).collect(), time);
+            let positions = partitions.iter().map(check).collect();
+            let request = requests::offsets(self.cluster.clone(), leader, positions, time, self.merge.view.isolation());
             self.requests.spawn(async move { (leader, request.await) });
         }
     }
@@ -271,7 +282,7 @@ impl Reader<'_> {
         let unresolved = partitions.iter().filter(|index| self.cursor.position(**index).is_none());
         let unresolved: Vec<At> = unresolved.map(|index| (self.topic.to_owned(), *index)).collect();
 
-        let request = requests::count(self.cluster.clone(), offsets, unresolved, count);
+        let request = requests::count(self.cluster.clone(), offsets, unresolved, count, self.merge.view.isolation());
         self.waiting.insert(leader, partitions);
         self.requests.spawn(async move { (leader, Ok(request.await)) });
     }
@@ -346,7 +357,7 @@ impl Reader<'_> {
         // The partitions that did not fit come first next time.
         partitions.rotate_left(fetches.len());
         self.waiting.insert(leader, partitions);
-        let request = requests::records(self.cluster.clone(), leader, fetches);
+        let request = requests::records(self.cluster.clone(), leader, fetches, self.merge.view.isolation());
         self.requests.spawn(async move { (leader, request.await) });
     }
 
@@ -379,17 +390,17 @@ impl Reader<'_> {
     }
 
     /// Returns a warning if no partition has reached the start of the read.
-    fn beyond_end_warning(&self) -> Option<String> {
+    fn beyond_end_warning(&self) -> Option<Warning> {
         if self.beyond_end.len() < self.cursor.positions.len() {
             return None;
         }
 
         let topic = self.topic;
         let name = self.cursor.partition.map_or_else(|| topic.to_owned(), |index| format!("{topic}-{index}"));
-        Some(match self.cursor.start {
+        Some(Warning::observation(match self.cursor.start {
             Start::At(StartAt::Offset(offset)) => format!("offset {offset} is beyond the end of {name}"),
-            _ => format!("{START_AFTER_END} {name}"),
-        })
+            _ => format!("the start time is after the last record of {name}"),
+        }))
     }
 
     /// Adds a note for each truncation. Without a new one, it repeats the last, which a live view would show only briefly.
@@ -407,7 +418,7 @@ impl Reader<'_> {
 
     /// Returns the page without its report of gaps and the warnings of its view.
     fn into_page(mut self) -> (Page, PageOmissions) {
-        let warnings = Vec::from_iter(self.beyond_end_warning());
+        let beyond_end = self.beyond_end_warning();
         self.note_truncations();
 
         let mut has_more = self.merge.has_overflowed();
@@ -449,6 +460,6 @@ impl Reader<'_> {
         let gaps = PageOmissions::new(self.topic, self.held, self.failed, self.cursor.skipped, is_backward);
         let records = self.merge.into_records();
         let cursor = (!is_complete).then_some(self.cursor);
-        (Page { records, cursor, has_more, missing: self.notes, warnings, scanned, remaining }, gaps)
+        (Page { records, cursor, has_more, missing: self.notes, warnings: Vec::new(), beyond_end, scanned, remaining }, gaps)
     }
 }

@@ -2,13 +2,17 @@
 
 use std::time::{Duration, Instant};
 
-use logbus_client::{At, BoxFuture, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
+use crate::bounded::{Extents, Leaders, Omission};
+use crate::time_range::TimeRange;
+use logbus_client::{At, BoxFuture, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format};
 use logbus_ops::{OpsError, Result, times};
 use logbus_wire::batch::Record;
 
 /// The memory that a header takes in addition to its bytes, in the result and in a response made from it.
 const HEADER_OVERHEAD_BYTES: usize = 256;
+/// Time that a page gives open transactions to end.
+const TRANSACTION_WAIT: Duration = Duration::from_secs(1);
 const ONE_RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Parses a start position: `earliest`, `latest`, an offset, `-N` for the last N records, or a time.
@@ -42,12 +46,23 @@ pub struct ReadRecord {
     pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
+/// The records to read.
+#[derive(Clone, Copy, Debug)]
+pub struct Selection {
+    /// The position to start at.
+    pub from: StartAt,
+    /// The timestamps of the records.
+    pub times: TimeRange,
+    /// Whether to include the records of open and aborted transactions.
+    pub isolation: Isolation,
+}
+
 /// Limits for one read.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
     /// Maximum number of records.
     pub records: usize,
-    /// Maximum size of keys and values in bytes. The last record may exceed it.
+    /// Maximum size of the records in memory.
     pub bytes: usize,
     /// Maximum time to wait.
     pub time: Duration,
@@ -60,16 +75,23 @@ pub struct Read {
     pub records: Vec<ReadRecord>,
     /// The offset to continue from.
     pub next: i64,
-    /// The log end offset when the read started.
+    /// The offset before which records could be read.
     pub end: i64,
+    /// The offsets after `end` that an open transaction holds back, if the read has come that far.
+    pub held_back: Vec<Omission>,
 }
 
-/// Like [`read`], for a server: the records never exceed [`Bounds::bytes`], which also counts the memory of headers.
+/// Reads records up to the end of a partition, or until it reaches one of the bounds.
 ///
 /// # Errors
-/// As for [`read`], and if the first record is larger than that.
-pub fn read_within<'f>(cluster: &'f Cluster, at: &'f At, from: StartAt, bounds: Bounds) -> BoxFuture<'f, Result<Read>> {
-    Box::pin(async move { read_records(cluster, at, from, bounds, true).await })
+/// Fails if the partition cannot be read, or if the first record is larger than [`Bounds::bytes`].
+pub fn read_within<'f>(
+    cluster: &'f Cluster,
+    at: &'f At,
+    selection: Selection,
+    bounds: Bounds,
+) -> BoxFuture<'f, Result<Read>> {
+    Box::pin(read_records(cluster, at, selection, bounds))
 }
 
 /// Reads the record at an offset, and returns what `convert` makes of it.
@@ -114,60 +136,96 @@ fn too_large((topic, partition): &At, offset: i64, max_bytes: usize) -> OpsError
     ))
 }
 
-async fn read_records(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds, is_strict: bool) -> Result<Read> {
-    let about = || format!("cannot read {}-{}", at.0, at.1);
-    let isolation = Isolation::ReadUncommitted;
-    let mut ends = cluster.list_offsets([(at.clone(), OffsetAt::Latest)], isolation).await?;
-    let end = ends.remove(at).unwrap_or(Err(ErrorCode::UnknownTopicOrPartition));
-    let end = end.map_err(|code| ClientError::refused(about(), code, None))?.offset;
+async fn read_records(cluster: &Cluster, at: &At, selection: Selection, bounds: Bounds) -> Result<Read> {
+    let Selection { from, times, isolation } = selection;
+    let refused = |code, text| ClientError::refused(format!("cannot read {}-{}", at.0, at.1), code, text);
+    let mut extents = Extents::take(Leaders::All(cluster), std::slice::from_ref(at), isolation, Duration::ZERO).await?;
+    let mut extent = extents.of(at).map_err(|code| refused(code, None))?;
     if let StartAt::Offset(offset) = from
-        && offset > end
+        && offset > extent.high_watermark.max(extent.end)
     {
-        let text = format!("offset {offset} does not exist yet: the log end offset is {end}");
-        return Err(ClientError::refused(about(), ErrorCode::OffsetOutOfRange, Some(text)).into());
+        let text = format!("offset {offset} does not exist yet: the log end offset is {}", extent.high_watermark);
+        return Err(refused(ErrorCode::OffsetOutOfRange, Some(text)).into());
     }
+
     let config = ConsumerConfig { reset: None, auto_commit: None, isolation, ..ConsumerConfig::default() };
     let mut consumer = Consumer::assign(cluster.clone(), config, vec![(at.clone(), from)]).await?;
-    let next = consumer.positions().next().map_or(end, |(_, next)| next);
-    let mut read = Read { records: Vec::new(), next, end };
-    let started = Instant::now();
-    let mut bytes = 0;
-    while read.next < end && read.records.len() < bounds.records && bytes < bounds.bytes {
-        let left = bounds.time.saturating_sub(started.elapsed());
-        if left.is_zero() {
-            break;
-        }
-        for batch in consumer.poll(left).await? {
-            let mut is_full = false;
-            let mut rejected = None;
-            let next = batch.for_each(|record| {
-                let owned = |bytes: Option<&[u8]>| bytes.map(<[u8]>::to_vec);
-                bytes +=
-                    record.size_in_bytes + if is_strict { record.headers.count() * HEADER_OVERHEAD_BYTES } else { 0 };
-                if is_strict && bytes > bounds.bytes {
-                    (is_full, rejected) = (true, Some(record.offset.0));
-                    return false;
-                }
-                read.records.push(ReadRecord {
-                    offset: record.offset.0,
-                    timestamp_ms: record.timestamp.0,
-                    key: owned(record.key),
-                    value: owned(record.value),
-                    headers: record.headers.map(|header| (header.key.to_vec(), owned(header.value))).collect(),
-                });
-                is_full = read.records.len() >= bounds.records || bytes >= bounds.bytes;
-                !is_full
-            })?;
-            if let Some(offset) = rejected.filter(|_| read.records.is_empty()) {
-                return Err(too_large(at, offset, bounds.bytes));
-            }
-            read.next = rejected.unwrap_or(next);
-            if is_full {
-                break;
-            }
-        }
+    let start = consumer.positions().next().map_or(extent.end, |(_, next)| next);
+    let read = Read { next: start, end: extent.end, ..Read::default() };
+    let mut page = Page { at, times, bounds, deadline: Instant::now() + bounds.time, bytes: 0, read };
+    page.fill(&mut consumer).await?;
+
+    // Only the last page waits for a transaction.
+    if page.wants_more() && extents.wait_for_transactions(Leaders::All(cluster), TRANSACTION_WAIT).await {
+        extent = extents.of(at).unwrap_or(extent);
+        page.read.end = extent.end;
+        page.fill(&mut consumer).await?;
     }
-    Ok(read)
+
+    let held = extent.held_back_in(&(start..i64::MAX)).filter(|_| page.read.next >= extent.end);
+    Ok(Read { held_back: Omission::held_back(held.map(|offsets| (at, offsets)).into_iter()), ..page.read })
+}
+
+/// A read in progress.
+struct Page<'a> {
+    at: &'a At,
+    times: TimeRange,
+    bounds: Bounds,
+    deadline: Instant,
+    /// The size of the records so far, including one that did not fit.
+    bytes: usize,
+    read: Read,
+}
+
+impl Page<'_> {
+    fn has_room(&self) -> bool {
+        self.read.records.len() < self.bounds.records && self.bytes < self.bounds.bytes
+    }
+
+    fn wants_more(&self) -> bool {
+        self.has_room() && Instant::now() < self.deadline
+    }
+
+    async fn fill(&mut self, consumer: &mut Consumer) -> Result<()> {
+        while self.read.next < self.read.end && self.wants_more() {
+            for batch in consumer.poll(self.deadline.saturating_duration_since(Instant::now())).await? {
+                let mut rejected = None;
+                let next = batch.for_each(|record| {
+                    if self.times.contains(record.timestamp.0) && !self.add(record) {
+                        rejected = Some(record.offset.0);
+                    }
+                    self.has_room()
+                })?;
+                if let Some(offset) = rejected.filter(|_| self.read.records.is_empty()) {
+                    return Err(too_large(self.at, offset, self.bounds.bytes));
+                }
+
+                self.read.next = rejected.unwrap_or(next);
+                if !self.has_room() {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a record, and returns whether it fits.
+    fn add(&mut self, record: &Record<'_>) -> bool {
+        self.bytes += record.size_in_bytes + record.headers.count() * HEADER_OVERHEAD_BYTES;
+        if self.bytes > self.bounds.bytes {
+            return false;
+        }
+
+        let owned = |bytes: Option<&[u8]>| bytes.map(<[u8]>::to_vec);
+        self.read.records.push(ReadRecord {
+            offset: record.offset.0,
+            timestamp_ms: record.timestamp.0,
+            key: owned(record.key),
+            value: owned(record.value),
+            headers: record.headers.map(|header| (header.key.to_vec(), owned(header.value))).collect(),
+        });
+        true
+    }
 }
 
 #[cfg(test)]

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use crate::details::{MAX_VALUE_BYTES, ReadRecord, Reading, shown};
+use crate::details::{MAX_VALUE_BYTES, ReadRecord, Reading};
 use crate::poller::now_ms;
 use logbus_client::{Cluster, StartAt};
 use logbus_model::format::grouped;
-use logbus_records::Decoder;
+use logbus_records::{Decoder, Encoding, header_number};
 use logbus_transfer::browse::{self, Field, Limits, Page, PageRecord, Position, Start, View};
 
 /// The number of matches after which a search stops, and the number that a followed topic keeps.
@@ -105,13 +105,11 @@ pub(super) async fn view_of(decoder: Arc<Decoder>, text: &str, updates: &mpsc::S
 
 /// Runs a search until it ends or the receiver is dropped.
 pub(super) async fn run(cluster: &Cluster, reading: Reading, view: &View, updates: mpsc::Sender<Progress>) {
-    let Reading { topic, partition, from } = reading;
-    let start = from.map_or(Start::Newest, |offset| Start::At(StartAt::Offset(offset)));
-    let mut position = Some(Position::First { partition, start });
+    let mut position = Some(first_page(&reading));
     let mut progress = Progress::default();
     while let Some(current) = position.take() {
         progress.stage = Stage::Over;
-        match browse::page(cluster, &topic, current, limits(MAX_RECORDS - progress.records.len()), view).await {
+        match browse::page(cluster, &reading.topic, current, limits(MAX_RECORDS - progress.records.len()), view).await {
             Ok(page) => {
                 progress.problem = problem_of(&page).or(progress.problem.take());
                 progress.records.extend(page.records.into_iter().map(to_row));
@@ -129,20 +127,31 @@ pub(super) async fn run(cluster: &Cluster, reading: Reading, view: &View, update
     }
 }
 
+pub(super) fn first_page(reading: &Reading) -> Position {
+    let start = reading.from.map_or(Start::Newest, |offset| Start::At(StartAt::Offset(offset)));
+    Position::First { partition: reading.partition, start }
+}
+
 pub(super) const fn limits(records: usize) -> Limits {
     Limits { records, bytes: 8 << 20, field_bytes: MAX_VALUE_BYTES, weigh: <[u8]>::len }
 }
 
 /// Returns what a page lacks, or else its first warning.
 pub(super) fn problem_of(page: &Page) -> Option<String> {
-    // A search that starts after the last record is complete, and the view explains why it is empty.
-    let warning = page.warnings.iter().find(|warning| !warning.starts_with(browse::START_AFTER_END));
-    Some(page.missing.join("; ")).filter(|missing| !missing.is_empty()).or_else(|| warning.cloned())
+    missing_of(page).or_else(|| page.warnings.first().map(ToString::to_string))
+}
+
+pub(super) fn missing_of(page: &Page) -> Option<String> {
+    (!page.missing.is_empty()).then(|| page.missing.join("; "))
 }
 
 pub(super) fn to_row(record: PageRecord) -> ReadRecord {
-    let text = |field: &Field| shown(&field.bytes, &field.encoding, MAX_VALUE_BYTES);
-    let header = |(name, value): &(String, Option<Field>)| (name.clone(), value.as_ref().map(text).unwrap_or_default());
+    let text = |field: &Field| shown(&field.bytes, &field.encoding);
+    let header = |(name, value): &(String, Option<Field>)| {
+        let number = value.as_ref().and_then(|field| header_number(name.as_bytes(), &field.bytes));
+        let shown = number.map(|number| number.to_string()).or_else(|| value.as_ref().map(text));
+        (name.clone(), shown.unwrap_or_default())
+    };
     ReadRecord {
         partition: record.partition,
         offset: record.offset,
@@ -151,5 +160,15 @@ pub(super) fn to_row(record: PageRecord) -> ReadRecord {
         value: record.value.as_ref().map(text),
         value_bytes: record.value.as_ref().map_or(0, |value| value.size),
         headers: record.headers.iter().map(header).collect(),
+    }
+}
+
+/// Returns a key or value as text, followed by its schema or preceded by the reason why it was not decoded.
+fn shown(bytes: &[u8], encoding: &Encoding) -> String {
+    let text = String::from_utf8_lossy(bytes);
+    match encoding {
+        Encoding::Plain => text.into_owned(),
+        Encoding::Decoded(schema) => format!("{text}  ({schema})"),
+        Encoding::Undecodable(schema, reason) => format!("({schema}: {reason})  {text}"),
     }
 }

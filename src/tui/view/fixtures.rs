@@ -54,7 +54,7 @@ pub(super) fn detail_views(watched: &Model) -> Vec<(&'static str, Model)> {
         update(model, Event::DetailsLoaded(request, Ok(response)))
     };
     let down = Key::Char('j');
-    let records = || DetailsResponse::Records((0..20).map(record).collect());
+    let records = || DetailsResponse::Records((0..20).map(record).collect(), None);
     let messages = [Key::Char('2'), Key::Enter, Key::Char('m')];
     let all_configs = [("cleanup.policy", "delete", "default"), ("retention.ms", "86400000", "topic")].map(set);
     let configs = press(watched.clone(), &[Key::Char('2'), Key::Char('e')]);

@@ -13,7 +13,7 @@ use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
 use logbus_model::visible_line;
-use logbus_watch::details::{ReadRecord, Reading};
+use logbus_watch::details::{DetailsResponse, ReadRecord, Reading};
 use logbus_watch::format;
 use logbus_watch::rows::Health;
 use logbus_watch::search::Progress;
@@ -38,7 +38,16 @@ pub(super) fn draw(
     area: Rect,
     buf: &mut Buffer,
 ) -> usize {
-    let area = progress.map_or(area, |progress| draw_progress(progress, theme, area, buf));
+    let response = model.details.as_ref().and_then(|details| details.response.as_ref());
+    let warning = |text: String| (format!("⚠ {text}"), theme.health(Health::Broken));
+    let status = match (progress, response) {
+        (Some(progress), _) if progress.problem.is_some() => Some(warning(progress.to_string())),
+        (Some(progress), _) => Some((progress.to_string(), theme.heading())),
+        (None, Some(Ok(DetailsResponse::Records(_, missing)))) => missing.clone().map(warning),
+        (None, _) => None,
+    };
+    let area = status.map_or(area, |(text, style)| draw_status(&text, style, area, buf));
+
     let scope = search::scope(model).filter(|_| progress.is_some());
     let rows = rows::records(model);
     let short = |text: &Option<String>| match text {
@@ -70,7 +79,7 @@ pub(super) fn draw(
         return usize::from(body.height);
     }
 
-    let empty = match model.details.as_ref().and_then(|details| details.response.as_ref()) {
+    let empty = match response {
         None => "reading …".to_owned(),
         Some(Err(why)) => format!("cannot read: {why}"),
         Some(Ok(_)) if scope == Some(Scope::New) => "waiting for new messages".to_owned(),
@@ -92,17 +101,13 @@ fn draw_sentences(sentences: &[String], area: Rect, buf: &mut Buffer) {
     }
 }
 
-/// Draws the state of a search at the bottom, and returns the area above it.
-fn draw_progress(progress: &Progress, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
+/// Draws the state of a read at the bottom, and returns the area above it.
+fn draw_status(text: &str, style: Style, area: Rect, buf: &mut Buffer) -> Rect {
     let max_width = usize::from(area.width).saturating_sub(1);
     if max_width < 10 {
         return area;
     }
-    let (text, style) = match progress.problem {
-        Some(_) => (format!("⚠ {progress}"), theme.health(Health::Broken)),
-        None => (progress.to_string(), theme.heading()),
-    };
-    let mut lines = wrap(&[visible_line(&text).into_owned()], max_width);
+    let mut lines = wrap(&[visible_line(text).into_owned()], max_width);
     lines.truncate(usize::from(area.height / 3));
     let height = area.height - lines.len() as u16;
     for (line, y) in lines.iter().zip(area.y + height..) {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{Broker, wait_until};
-use crate::support::http::HttpResponse;
+use crate::support::http::{HttpResponse, exchange};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::TestClient;
 
@@ -91,6 +91,24 @@ fn numbers(range: impl Iterator<Item = i64>) -> Vec<String> {
     range.map(|n| n.to_string()).collect()
 }
 
+/// Returns the values of all pages of the REST API for partition 0, and whether the last one is marked as partial.
+fn read_all_by_rest(daemon: &AdminDaemon, topic: &str, query: &str) -> (Vec<String>, bool) {
+    let id = daemon.get("/v3/clusters").json()["data"][0]["cluster_id"].as_str().unwrap().to_owned();
+    let mut path = format!("/v3/clusters/{id}/topics/{topic}/partitions/0/records?limit=2&{query}");
+    let mut all = Vec::new();
+    loop {
+        let (head, response) = exchange(daemon.authority(), "GET", &path, "", &format!("Host: {}\r\n", daemon.authority())).unwrap();
+        assert_eq!(response.status, 200, "{}", response.body);
+
+        let page = response.json();
+        all.extend(values(&json!({"records": page["data"]})));
+        match page["metadata"]["next"].as_str() {
+            Some(next) => path = next.trim_start_matches(daemon.url()).to_owned(),
+            None => return (all, head.contains("x-partial-result: true")),
+        }
+    }
+}
+
 fn check_merged_pages(bootstrap: &str) {
     TestClient::connect(bootstrap).create("t", 200, &[]);
     // Half of the records are in one partition, and some batches exceed the first fetch size.
@@ -141,10 +159,35 @@ fn check_transactions(bootstrap: &str) {
     let daemon = AdminDaemon::start(&["-b", bootstrap]);
     let (forward, end) = read_all(&daemon, "txn", "from=earliest", 2);
     assert_eq!(forward, expected);
+    assert_eq!(read_all_by_rest(&daemon, "txn", ""), (numbers([0, 2, 200, 400, 402, 404].into_iter()), true));
+
+    let (all, is_partial) = read_all_by_rest(&daemon, "txn", "read_uncommitted=true");
+    assert_eq!((all.len(), is_partial), (59, false));
+    assert_eq!(read_all(&daemon, "txn", "partition=0&from=earliest&search=read:uncommitted", 20).0, all);
+
     expected.reverse();
     assert_eq!(read_all(&daemon, "txn", "from=newest", 2).0, expected);
     writer.runtime.block_on(writer.producer.commit_transaction()).unwrap();
     assert!(wait_until(|| read_all(&daemon, "txn", &cursor(&end), 3).0 == numbers(600..604)));
+    assert_eq!(read_all_by_rest(&daemon, "txn", "from=-2"), (numbers([600, 602].into_iter()), false));
+}
+
+#[test]
+fn a_time_range_selects_by_timestamp_when_timestamps_are_out_of_order() {
+    let broker = Broker::start();
+    TestClient::connect(&broker.bootstrap()).create("t", 1, &[]);
+    let times = [1, 90_000, 10, 2, 19, 20, 11, 3, 12];
+    Writer::new(&broker.bootstrap(), None).write("t", times.map(|ms| (0, ms, ms.to_string())));
+    let daemon = AdminDaemon::start(&["-b", &broker.bootstrap()]);
+
+    let [since, until] = [10, 20].map(|ms| logbus_ops::times::rfc3339(time(ms)));
+    let expected = numbers([10, 19, 11, 12].into_iter());
+    for query in [format!("search=from:{since}+until:{until}"), format!("from={since}&search=until:{until}")] {
+        assert_eq!(read_all(&daemon, "t", &query, 1).0, expected, "{query}");
+    }
+    for query in [format!("since={since}&until={until}"), format!("from={since}&until={until}")] {
+        assert_eq!(read_all_by_rest(&daemon, "t", &query), (expected.clone(), false), "{query}");
+    }
 }
 
 #[test]
@@ -195,6 +238,8 @@ fn bad_queries_are_rejected_and_create_no_topic() {
         ("t", "partition=2", 404, "partition 2 does not exist"),
         ("t", "limit=1001", 400, "between 1 and 1000"),
         ("t", "from=somewhere", 400, "somewhere"),
+        ("t", "search=from:-1h+until:-2h", 400, "range is empty"),
+        ("t", "search=from:5+until:3", 400, "range is empty"),
         ("t", "cursor=AAAA", 400, "invalid cursor"),
         ("t", &format!("{live}&partition=1"), 400, "other partitions"),
         ("other", &live, 400, "another topic"),

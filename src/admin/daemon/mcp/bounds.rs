@@ -22,13 +22,17 @@ struct Truncation {
 }
 
 /// Returns a result as JSON text. The notes come first, so that they are read before the data that they qualify.
-pub(super) fn result_text(result: Value, notes: Vec<String>) -> String {
+pub(super) fn result_text(result: Value, is_partial: bool, notes: Vec<String>) -> String {
     let mut own = if let Value::Object(own) = result { own } else { Map::new() };
     let mut notes: Vec<Value> = notes.into_iter().map(Value::from).collect();
     // Some views have notes of their own.
     if let Some(Value::Array(more)) = own.shift_remove("notes") {
         notes.extend(more);
     }
+
+    // Some views also have their own account of what they lack.
+    let has_items = |name: &&str| own.get(*name).and_then(Value::as_array).is_some_and(|items| !items.is_empty());
+    let is_partial = is_partial || ["missing", "shortfalls"].iter().any(has_items);
 
     let mut fields = Map::from_iter([("notes".to_owned(), Value::from(notes))]);
     fields.extend(own);
@@ -39,6 +43,7 @@ pub(super) fn result_text(result: Value, notes: Vec<String>) -> String {
         shrink(&mut result, "", &mut truncations);
     }
 
+    result["is_partial"] = json!(is_partial || result["is_partial"] == true || !truncations.is_empty());
     if let Some(notes) = result["notes"].as_array_mut() {
         for (path, Truncation { kept, total, unit }) in truncations.into_iter().take(MAX_TRUNCATION_NOTES) {
             let path = shortened(path, MAX_PATH_BYTES);

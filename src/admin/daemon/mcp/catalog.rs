@@ -168,13 +168,16 @@ const TOOLS: &[Tool] = &[
     Tool {
         id: ToolId::ReadRecords,
         name: "read_records",
-        description: "Reads decoded records of a topic, without joining a group. Masked fields stay hidden.",
+        description: "Reads and decodes committed records of a topic, without joining a group. Masked fields stay hidden.",
         parameters: &[
             CLUSTER,
             Parameter::required("topic", Text, "The topic's name."),
             Parameter::optional("partition", Integer(0, MAX_ID), "The partition. The default is all."),
             Parameter::optional("from", Text, "newest (the default), earliest, an offset, or a time such as -1h."),
-            Parameter::optional("search", Text, "Keeps the records that contain this text."),
+            Parameter::optional("search", Text, 
+                "Words that must all match: text, key:K, a comparison such as amount>490, or until:TIME. \
+                read:uncommitted includes open and aborted transactions.",
+            ),
             Parameter::optional("limit", Integer(1, 100), "Maximum number of records. The default is 10."),
         ],
     },

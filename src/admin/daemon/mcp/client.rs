@@ -1,5 +1,6 @@
 //! Sends the requests of one tool call through the daemon's router, and collects the notes for its result.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use axum::Router;
@@ -15,6 +16,7 @@ use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
 use crate::ConnectionInfo;
+use crate::rest::evidence::PARTIAL;
 
 /// Time limit of a tool call. It is below that of an HTTP request, and of common MCP clients.
 const TIMEOUT: Duration = Duration::from_secs(25);
@@ -33,13 +35,21 @@ pub(super) struct Client {
     connection: Option<ConnectInfo<ConnectionInfo>>,
     deadline: Instant,
     notes: Mutex<Vec<String>>,
+    is_partial: AtomicBool,
 }
 
 impl Client {
     /// Creates a client without credentials, for a daemon that does not authenticate.
     pub(super) fn for_process(router: Router) -> Client {
         let deadline = Instant::now() + TIMEOUT;
-        Client { router, headers: HeaderMap::new(), connection: None, deadline, notes: Mutex::default() }
+        Client {
+            router,
+            headers: HeaderMap::new(),
+            connection: None,
+            deadline,
+            notes: Mutex::default(),
+            is_partial: AtomicBool::new(false),
+        }
     }
 
     /// Creates a client with the credentials and the connection of an HTTP request.
@@ -52,13 +62,23 @@ impl Client {
         }
     }
 
-    /// Adds a sentence about what the result lacks.
+    /// Adds a sentence that helps to read the result.
     pub(super) fn note(&self, text: impl Into<String>) {
         let text = text.into();
         let mut notes = self.notes.lock();
         if !notes.contains(&text) {
             notes.push(text);
         }
+    }
+
+    /// Adds a sentence about what the result lacks.
+    pub(super) fn lacks(&self, text: impl Into<String>) {
+        self.is_partial.store(true, Relaxed);
+        self.note(text);
+    }
+
+    pub(super) fn is_partial(&self) -> bool {
+        self.is_partial.load(Relaxed)
     }
 
     pub(super) fn into_notes(self) -> Vec<String> {
@@ -72,7 +92,7 @@ impl Client {
     /// Fetches a part that the result can do without. If that fails, the part is null and a note has the reason.
     pub(super) async fn get_optional(&self, what: &str, path: &str) -> Value {
         self.get(path).await.unwrap_or_else(|reason| {
-            self.note(format!("the result lacks {what}: {reason}"));
+            self.lacks(format!("the result lacks {what}: {reason}"));
             Value::Null
         })
     }
@@ -98,6 +118,7 @@ impl Client {
         let sent = TowerToHyperService::new(self.router.clone()).call(request);
         let Ok(response) = sent.await;
         let (head, body) = response.into_parts();
+        self.is_partial.fetch_or(head.headers.contains_key(PARTIAL), Relaxed);
         for warning in head.headers.get_all(WARNING).iter().filter_map(|value| value.to_str().ok()) {
             self.note(warning.trim_start_matches("199 logbus ").trim_matches('"'));
         }

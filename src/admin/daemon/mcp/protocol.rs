@@ -201,7 +201,7 @@ async fn call_tool(request: &Message, offered: McpTools, client: Client) -> Resu
     };
 
     let (text, is_error) = match tools::call(tool, arguments, &client).await {
-        Ok(result) => (bounds::result_text(result, client.into_notes()), false),
+        Ok(result) => (bounds::result_text(result, client.is_partial(), client.into_notes()), false),
         Err(reason) => (bounds::error_text(reason), true),
     };
     Ok(json!({"content": [{"type": "text", "text": text}], "isError": is_error}))

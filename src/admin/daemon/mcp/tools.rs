@@ -16,6 +16,8 @@ const DEFAULT_ROWS: u64 = 50;
 const DEFAULT_RECORDS: u64 = 10;
 /// Maximum time to wait for a poll of a cluster that was not being polled.
 const POLL_TIMEOUT: Duration = Duration::from_secs(6);
+/// Time after which a read of records requests no further page.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_PAUSE: Duration = Duration::from_millis(200);
 
 /// Validates the arguments, and runs a tool. The result is an object.
@@ -96,7 +98,7 @@ impl<'a> Call<'a> {
             }
 
             if status["is_partial"] == true {
-                self.client.note("ACLs or grants hide a part of the cluster, and the result covers only the rest");
+                self.client.lacks("ACLs or grants hide a part of the cluster, and the result covers only the rest");
             }
             return Ok(status);
         }
@@ -118,10 +120,10 @@ impl<'a> Call<'a> {
         }
 
         if status["is_stale"] == true {
-            self.client.note(format!("the data is stale: the last poll succeeded at {}", status["polled_at"]));
+            self.client.lacks(format!("the data is stale: the last poll succeeded at {}", status["polled_at"]));
         }
         for reason in texts(&status["missing"]) {
-            self.client.note(format!("incomplete: {reason}"));
+            self.client.lacks(format!("incomplete: {reason}"));
         }
         Ok(())
     }
@@ -141,7 +143,7 @@ impl<'a> Call<'a> {
 
         let limit = self.arguments.integer("limit").unwrap_or(DEFAULT_ROWS) as usize;
         if rows.len() > limit {
-            self.client.note(format!("truncated to {limit} of {} rows: set `filter`, or raise `limit`", rows.len()));
+            self.client.lacks(format!("truncated to {limit} of {} rows: set `filter`, or raise `limit`", rows.len()));
             rows.truncate(limit);
         }
         Value::from(rows)
@@ -158,7 +160,7 @@ impl<'a> Call<'a> {
             Ok(report) => report,
             Err(reason) => {
                 self.check_snapshot(&status)?;
-                self.client.note(format!("the checks failed, so the findings are those of the last poll: {reason}"));
+                self.client.lacks(format!("the checks failed, so the findings are those of the last poll: {reason}"));
                 let level = if status["level"] == "fail" { "fail" } else { "unknown" };
                 json!({"level": level, "findings": status["problems"]})
             }
@@ -194,7 +196,7 @@ impl<'a> Call<'a> {
     async fn list_in(&self, rest: &str, field: &str) -> ToolResult {
         let mut view = self.view(rest).await?;
         if view["is_known"] == false {
-            self.client.note("the list is incomplete or stale, so a row that is absent may still exist");
+            self.client.lacks("the list is incomplete or stale, so a row that is absent may still exist");
         }
         view[field] = self.select(view[field].take());
         Ok(view)
@@ -286,19 +288,45 @@ impl<'a> Call<'a> {
     }
 
     async fn read_records(&self) -> ToolResult {
-        let limit = self.arguments.integer("limit").unwrap_or(DEFAULT_RECORDS).to_string();
+        let limit = self.arguments.integer("limit").unwrap_or(DEFAULT_RECORDS) as usize;
+        let deadline = Instant::now() + SEARCH_TIMEOUT;
+        let mut page = self.records_page(limit, None).await?;
+        let mut records = items(page["records"].take());
+        let mut warnings = items(page["warnings"].take());
+        let mut scanned = page["scanned"].as_u64().unwrap_or_default();
+
+        // A search returns after a slice of time, with whatever it has found.
+        while page["has_more"] == true && records.len() < limit && Instant::now() < deadline {
+            page = self.records_page(limit - records.len(), page["cursor"].as_str()).await?;
+            records.extend(items(page["records"].take()));
+            warnings.extend(items(page["warnings"].take()));
+            warnings.dedup();
+            scanned += page["scanned"].as_u64().unwrap_or_default();
+        }
+
+        if page["has_more"] == true {
+            let text = format!("{} offsets were not read: set `partition` and `from`", page["remaining"]);
+            if records.len() < limit { self.client.lacks(text) } else { self.client.note(text) }
+        }
+        self.note_mask();
+        Ok(json!({
+            "missing": page["missing"],
+            "warnings": warnings,
+            "scanned": scanned,
+            "has_more": page["has_more"],
+            "records": records,
+        }))
+    }
+
+    async fn records_page(&self, limit: usize, cursor: Option<&str>) -> ToolResult {
+        let limit = limit.to_string();
         let partition = self.arguments.integer("partition").map(|partition| partition.to_string());
         let mut query = vec![("limit", limit.as_str())];
         query.extend(partition.as_deref().map(|partition| ("partition", partition)));
+        query.extend(cursor.map(|cursor| ("cursor", cursor)));
         query.extend(["from", "search"].into_iter().filter_map(|name| Some((name, self.arguments.text(name)?))));
 
-        let path = self.console_path(&format!("{}/records?{}", self.topic_path()?, form_encode(&query)));
-        let page = self.client.get(&path).await?;
-        if page["has_more"] == true {
-            self.client.note(format!("{} offsets were not read: set `partition` and `from`", page["remaining"]));
-        }
-        self.note_mask();
-        Ok(pick(page, &["missing", "warnings", "scanned", "records"]))
+        self.client.get(&self.console_path(&format!("{}/records?{}", self.topic_path()?, form_encode(&query)))).await
     }
 
     async fn query(&self) -> ToolResult {
@@ -309,7 +337,7 @@ impl<'a> Call<'a> {
         let request = json!({"statement": self.arguments.text("statement"), "max_rows": limit});
         let result = self.client.post(&self.rest_path("query"), &request).await?;
         if result["is_truncated"] == true {
-            self.client.note("truncated: the statement has more rows; aggregate them, or raise `limit`");
+            self.client.lacks("truncated: the statement has more rows; aggregate them, or raise `limit`");
         }
         self.note_mask();
         Ok(pick(result, &["columns", "summary", "rows"]))

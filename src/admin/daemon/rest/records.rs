@@ -6,23 +6,26 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query};
+use axum::http::{HeaderMap, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use super::evidence;
 use super::resource::{Base, Collection, Resource, ResourcePath};
 use super::topics::{PartitionPath, fetch_topic, find_partition, partition_place};
 use crate::clusters::{Caller, ClusterContext};
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
-use logbus_client::StartAt;
+use logbus_client::{Isolation, StartAt};
 use logbus_model::{ErrorCode, TimestampMs, base64_encode};
 use logbus_ops::OpsError;
-use logbus_ops::times::rfc3339;
+use logbus_ops::times::{parse_time, rfc3339};
 use logbus_records::{Decoder, Encoding, Part, Source, header_number};
 use logbus_registry::SchemaId;
 use logbus_schema::SchemaType;
-use logbus_transfer::read::{self, Bounds, ReadRecord};
+use logbus_transfer::read::{self, Bounds, ReadRecord, Selection};
+use logbus_transfer::time_range::TimeRange;
 
 /// Default number of records in a response.
 const DEFAULT_LIMIT: usize = 100;
@@ -39,14 +42,59 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 #[cfg_attr(test, into_params(parameter_in = Query))]
 pub(crate) struct RecordsQuery {
     /// The start position: `earliest`, `latest`, an offset, `-N` for the last N records, or a time such as
-    /// `2026-11-22T14:00:00Z` or `-1h`.
+    /// `2026-11-22T14:00:00Z` or `-1h`. A time also sets `since`.
     #[serde(default)]
     #[cfg_attr(test, param(example = "earliest"))]
     from: Option<String>,
+    /// Returns only records whose timestamp is at or after this time.
+    #[cfg_attr(test, param(example = "-1h"))]
+    since: Option<String>,
+    /// Returns only records whose timestamp is before this time.
+    #[cfg_attr(test, param(example = "now"))]
+    until: Option<String>,
     /// Maximum number of records to return.
     #[serde(default)]
     #[cfg_attr(test, param(minimum = 1, maximum = 1000, default = 100))]
     limit: Option<usize>,
+}
+
+impl RecordsQuery {
+    fn selection(&self, isolation: Isolation, now_ms: i64) -> Result<Selection, String> {
+        let time = |text: &Option<String>| text.as_deref().map(|text| parse_time(text, now_ms)).transpose();
+        let since = time(&self.since)?;
+        let from = self.from.as_deref().filter(|from| !from.is_empty());
+        let from = match from.map(|text| read::parse_start(text, now_ms)).transpose()? {
+            Some(from) => from,
+            None => since.map_or(StartAt::Earliest, |ms| StartAt::Time(TimestampMs(ms))),
+        };
+
+        let since = if let StartAt::Time(time) = from { since.max(Some(time.0)) } else { since };
+        let times = TimeRange::new(since, time(&self.until)?).map_err(|error| error.to_string())?;
+        Ok(Selection { from, times, isolation })
+    }
+}
+
+/// The isolation level of a read.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
+pub(crate) struct IsolationQuery {
+    /// Whether to include the records of open and aborted transactions.
+    #[serde(default)]
+    read_uncommitted: bool,
+}
+
+impl IsolationQuery {
+    const fn isolation(&self) -> Isolation {
+        if self.read_uncommitted { Isolation::ReadUncommitted } else { Isolation::ReadCommitted }
+    }
+}
+
+/// Returns the parameters with which the next page selects the same records. Its times are absolute.
+fn selection_parameters(Selection { times, isolation, .. }: Selection) -> String {
+    let time = |name, ms: Option<i64>| ms.map(|ms| format!("&{name}={}", rfc3339(ms)));
+    let uncommitted = (isolation == Isolation::ReadUncommitted).then(|| "&read_uncommitted=true".to_owned());
+    [time("since", times.since_ms()), time("until", times.until_ms()), uncommitted].into_iter().flatten().collect()
 }
 
 /// The formats in which to read keys and values.
@@ -265,20 +313,23 @@ async fn read(
     state: &ClusterContext,
     base: &Base,
     path: &PartitionPath,
-    from: StartAt,
+    selection: Selection,
     records: usize,
 ) -> ApiResult<(ResourcePath, Result<read::Read, OpsError>)> {
     let (cluster, topic) = fetch_topic(state, base, &path.cluster_id, &path.topic_name).await?;
     find_partition(&topic, path.partition_id)?;
     let at = (path.topic_name.clone(), path.partition_id);
     let read =
-        read::read_within(&state.cluster, &at, from, Bounds { records, bytes: MAX_BYTES, time: READ_TIMEOUT }).await;
+        read::read_within(&state.cluster, &at, selection, Bounds { records, bytes: MAX_BYTES, time: READ_TIMEOUT }).await;
     Ok((partition_place(&cluster, &at.0, at.1), read))
 }
 
-/// Lists existing records from a start position. `metadata.next` links to the next page.
+/// Lists committed records from a start position.
+///
+/// `metadata.next` links to the next page, even if this one is empty. The last page has the header `x-partial-result` if
+/// an open transaction holds back further records.
 #[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records",
-    tag = "Records", params(PartitionPath, RecordsQuery, FormatsQuery),
+    tag = "Records", params(PartitionPath, RecordsQuery, IsolationQuery, FormatsQuery),
     responses((status = 200, body = Collection<RecordData>), (status = 400, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_records(
@@ -286,27 +337,31 @@ pub(crate) async fn list_records(
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
     query: Result<Query<RecordsQuery>, QueryRejection>,
+    isolation: Result<Query<IsolationQuery>, QueryRejection>,
     formats: Result<Query<FormatsQuery>, QueryRejection>,
-) -> ApiResult<Json<Collection<RecordData>>> {
+) -> ApiResult<(HeaderMap, Json<Collection<RecordData>>)> {
     let (Path(path), Query(query), Query(formats)) = (path?, query?, formats?);
     let decoder = formats.decoder(&state)?;
-    let from = query.from.as_deref().filter(|from| !from.is_empty()).unwrap_or("earliest");
-    let from = read::parse_start(from, TimestampMs::now().0).map_err(Problem::bad_request)?;
+    let selection = query.selection(isolation?.isolation(), TimestampMs::now().0).map_err(Problem::bad_request)?;
     let limit = check_limit(query.limit)?;
-    let (partition, read) = read(&state, &base, &path, from, limit).await?;
+
+    let (partition, read) = read(&state, &base, &path, selection, limit).await?;
     let read = read?;
     let offsets: Vec<i64> = read.records.iter().map(|record| record.offset).collect();
     let list = resources(decoder, &partition, &path, read.records).await?;
     let next = offsets.get(list.len()).copied().unwrap_or(read.next);
     let records = Collection::new("KafkaRecordList", &partition.join("records"), list);
-    let is_last_page = next >= read.end;
-    let next_page = format!("from={next}&limit={limit}{}", formats.parameters());
-    Ok(Json(if is_last_page { records } else { records.with_next_page(&next_page) }))
+
+    if next >= read.end {
+        return Ok((evidence::lacking(read.held_back.iter().map(ToString::to_string).collect()), Json(records)));
+    }
+    let next_page = format!("from={next}&limit={limit}{}{}", selection_parameters(selection), formats.parameters());
+    Ok((HeaderMap::new(), Json(records.with_next_page(&next_page))))
 }
 
-/// Returns the record at an offset.
+/// Returns the committed record at an offset.
 #[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records/{offset}",
-    tag = "Records", params(PartitionPath, RecordPath, FormatsQuery),
+    tag = "Records", params(PartitionPath, RecordPath, IsolationQuery, FormatsQuery),
     responses((status = 200, body = Resource<RecordData>), (status = 400, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_record(
@@ -314,6 +369,7 @@ pub(crate) async fn get_record(
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
     record: Result<Path<RecordPath>, PathRejection>,
+    isolation: Result<Query<IsolationQuery>, QueryRejection>,
     formats: Result<Query<FormatsQuery>, QueryRejection>,
 ) -> ApiResult<Json<Resource<RecordData>>> {
     let (Path(path), Path(RecordPath { offset })) = (path?, record?);
@@ -321,15 +377,21 @@ pub(crate) async fn get_record(
     if offset < 0 {
         return Err(Problem::bad_request(format!("invalid offset {offset}: must be 0 or greater")));
     }
-    let (partition, read) = read(&state, &base, &path, StartAt::Offset(offset), 1).await?;
+
+    let isolation = isolation?.isolation();
+    let selection = Selection { from: StartAt::Offset(offset), times: TimeRange::ALL, isolation };
+    let (partition, read) = read(&state, &base, &path, selection, 1).await?;
     let records = match read {
         Err(OpsError::Client(e)) if e.code() == Some(ErrorCode::OffsetOutOfRange) => Vec::new(),
+        Ok(read) if read.next == offset && offset < read.end => {
+            return Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, 50401, "the leader did not return the record in time"));
+        }
         read => read?.records,
     };
     let found = records.into_iter().filter(|record| record.offset == offset).collect();
     let missing = || {
-        let text = format!("{}-{} has no record at offset {offset}.", path.topic_name, path.partition_id);
-        Problem::not_found(text)
+        let record = if isolation == Isolation::ReadCommitted { "committed record" } else { "record" };
+        Problem::not_found(format!("{}-{} has no {record} at offset {offset}.", path.topic_name, path.partition_id))
     };
     resources(decoder, &partition, &path, found).await?.pop().map(Json).ok_or_else(missing)
 }

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use super::MAX_PARTITIONS;
 use super::requests::LogOffsets;
 use crate::bounded::OffsetCount;
+use crate::time_range::TimeRange;
 use logbus_client::{FetchPosition, StartAt, Topic};
 use logbus_model::{TimestampMs, base64_decode, base64_encode};
 
@@ -13,8 +14,12 @@ use logbus_model::{TimestampMs, base64_decode, base64_encode};
 const VERSION: i64 = 1;
 /// Starts a cursor that has [`Skipped`] before its version.
 const WITH_SKIPPED: i64 = 2;
-/// Starts a cursor that has a [`History`] before everything else.
+/// Starts a cursor that has a [`History`] before that.
 const WITH_HISTORY: i64 = 3;
+/// Starts a cursor that has a [`TimeRange`] even before that.
+const WITH_TIMES: i64 = 4;
+/// The encoding of an absent time. Any other number is a valid one.
+const NO_TIME: i64 = i64::MIN;
 /// The encoding of an absent offset or partition.
 const NONE: i64 = -1;
 
@@ -131,6 +136,8 @@ pub struct Cursor {
     /// A checksum of the topic's name and ID.
     topic: i64,
     pub(super) start: Start,
+    /// The timestamps of the read. The first page fixes them, because a relative time moves.
+    pub(super) times: TimeRange,
     pub(super) partition: Option<i32>,
     /// For each partition, the next offset to read or, going backward, the offset after it. `None` until the start has
     /// been looked up.
@@ -144,11 +151,12 @@ fn checksum(topic: &Topic) -> i64 {
 }
 
 impl Cursor {
-    pub(super) fn new(topic: &Topic, partition: Option<i32>, start: Start) -> Cursor {
+    pub(super) fn new(topic: &Topic, partition: Option<i32>, start: Start, times: TimeRange) -> Cursor {
         let count = if partition.is_some() { 1 } else { topic.partitions.len() };
         Cursor {
             topic: checksum(topic),
             start,
+            times,
             partition,
             positions: vec![None; count],
             skipped: Skipped::default(),
@@ -225,6 +233,13 @@ impl Cursor {
     }
 
     fn from_numbers(numbers: &[i64]) -> Option<Cursor> {
+        let (times, numbers) = match numbers {
+            &[WITH_TIMES, since, until, ref rest @ ..] => {
+                let time = |ms| (ms != NO_TIME).then_some(ms);
+                (TimeRange::new(time(since), time(until)).ok()?, rest)
+            }
+            _ => (TimeRange::ALL, numbers),
+        };
         let (history, numbers) = match numbers {
             [WITH_HISTORY, rest @ ..] => History::from_numbers(rest)?,
             _ => (History::default(), numbers),
@@ -258,7 +273,7 @@ impl Cursor {
             position = position.wrapping_add(*delta);
             (position >= 0).then_some(position)
         });
-        Some(Cursor { topic, start, partition, positions: positions.collect(), skipped, history })
+        Some(Cursor { topic, start, times, partition, positions: positions.collect(), skipped, history })
     }
 }
 
@@ -275,6 +290,11 @@ impl fmt::Display for Cursor {
         let partition = self.partition.map_or(NONE, i64::from);
         let count = self.positions.len() as i64;
         let mut bytes = Vec::new();
+        if !self.times.is_all() {
+            for number in [Some(WITH_TIMES), self.times.since_ms(), self.times.until_ms()] {
+                write_varint(&mut bytes, number.unwrap_or(NO_TIME));
+            }
+        }
         if self.history != History::default() {
             write_varint(&mut bytes, WITH_HISTORY);
             self.history.to_numbers().into_iter().for_each(|number| write_varint(&mut bytes, number));
@@ -346,7 +366,8 @@ mod tests {
             let last_truncation = (offsets == 1).then_some(Truncation { partition: 4, offset: time });
             let history = History { epochs, last_truncation };
             let start = Start::At(StartAt::Time(TimestampMs(time)));
-            let cursor = Cursor { topic: 7, start, partition: None, positions, skipped, history };
+            let times = TimeRange::new((offsets > 0).then_some(time), None).unwrap();
+            let cursor = Cursor { topic: 7, start, times, partition: None, positions, skipped, history };
             let text = cursor.to_string();
             prop_assert!(text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b)));
             prop_assert_eq!(text.parse(), Ok(cursor));
@@ -359,7 +380,8 @@ mod tests {
         let positions = (0..MAX_PARTITIONS).map(|n| Some(if n % 2 == 0 { i64::MAX } else { 0 })).collect();
         let history = History { epochs: vec![50; MAX_PARTITIONS], last_truncation: None };
         let start = Start::At(StartAt::Earliest);
-        let cursor = Cursor { topic: 7, start, partition: None, positions, skipped: Skipped::default(), history };
+        let skipped = Skipped::default();
+        let cursor = Cursor { topic: 7, start, times: TimeRange::ALL, partition: None, positions, skipped, history };
         assert!(cursor.to_string().len() < 60_000);
     }
 

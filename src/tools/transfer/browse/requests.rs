@@ -13,7 +13,6 @@ use logbus_client::{
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 use logbus_wire::messages::fetch::FetchResponse;
 
-const ISOLATION: Isolation = Isolation::ReadCommitted;
 /// The part of a page's time in which the last records of the partitions are counted.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -29,7 +28,7 @@ pub(super) enum Reply {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LogOffsets {
     pub(super) start: i64,
-    /// The last stable offset.
+    /// The last stable offset, or the high watermark for uncommitted records.
     pub(super) end: i64,
     /// The first offset at or after the requested time, or that of the last records, if there is one.
     pub(super) found: Option<i64>,
@@ -75,6 +74,7 @@ pub(super) async fn offsets(
     leader: i32,
     positions: Vec<PositionCheck>,
     time: Option<TimestampMs>,
+    isolation: Isolation,
 ) -> Result<Reply, ClientError> {
     let partitions: Vec<At> = positions.iter().map(|check| check.at.clone()).collect();
     let validations = cluster.validate_positions(leader, &positions).await?;
@@ -84,30 +84,30 @@ pub(super) async fn offsets(
     let epochs = positions.into_iter().map(|check| (check.at, check.current_epoch)).to_map();
     let leader = Leaders::One { connection: &connection, epochs: &epochs };
     // The page waits for transactions afterwards, so that this leader does not look unresponsive.
-    let extents = Extents::take(leader, &partitions, ISOLATION, Duration::ZERO).await?;
+    let extents = Extents::take(leader, &partitions, isolation, Duration::ZERO).await?;
 
     // This lookup comes last, so that finding nothing proves that no record before the end offset is late enough.
     let at_time = match time {
         // Negative timestamps have special meanings.
-        Some(time) => Some(leader.look_up(&partitions, OffsetAt::Time(TimestampMs(time.0.max(0))), ISOLATION).await?),
+        Some(time) => Some(leader.look_up(&partitions, OffsetAt::Time(TimestampMs(time.0.max(0))), isolation).await?),
         None => None,
     };
     Ok(Reply::Offsets(Offsets { extents, at_time, last_records: BTreeMap::new(), validations }))
 }
 
 /// Adds the start of the last `count` records of `partitions`.
-pub(super) async fn count(cluster: Cluster, mut offsets: Offsets, partitions: Vec<At>, count: i64) -> Reply {
+pub(super) async fn count(cluster: Cluster, mut offsets: Offsets, partitions: Vec<At>, count: i64, isolation: Isolation) -> Reply {
     let wanted = partitions.into_iter().filter_map(|at| {
         let log = offsets.extents.of(&at).ok()?.readable();
         Some(LastRecords { at, log, count })
     });
-    offsets.last_records = cluster.find_last_records(wanted.collect(), ISOLATION, COUNT_TIMEOUT).await;
+    offsets.last_records = cluster.find_last_records(wanted.collect(), isolation, COUNT_TIMEOUT).await;
     Reply::Counted(offsets)
 }
 
-/// Fetches committed records without waiting for new ones.
-pub(super) async fn records(cluster: Cluster, leader: i32, wanted: Vec<PartitionFetch>) -> Result<Reply, ClientError> {
-    let options = FetchOptions { isolation: ISOLATION, ..FetchOptions::default() };
+/// Fetches records without waiting for new ones.
+pub(super) async fn records(cluster: Cluster, leader: i32, wanted: Vec<PartitionFetch>, isolation: Isolation) -> Result<Reply, ClientError> {
+    let options = FetchOptions { isolation, ..FetchOptions::default() };
     let response = cluster.fetch_once(leader, &wanted, options).await?;
     if response.responses.is_empty() {
         // A client that exceeds its quota gets an empty response, and must wait before the next request (KIP-219).

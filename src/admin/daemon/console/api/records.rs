@@ -10,7 +10,7 @@ use crate::http::routing::get;
 use crate::rest::records::{FormatsQuery, MAX_BYTES, check_limit};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_client::StartAt;
-use logbus_model::{TimestampMs, base64_encode};
+use logbus_model::{TimestampMs, Warning, base64_encode};
 use logbus_records::{Encoding, SchemaInfo, header_number};
 use logbus_transfer::browse::{self, Cursor, Field, Limits, PageRecord, Position, Start, View};
 use logbus_transfer::copy::Origin;
@@ -50,8 +50,8 @@ struct RecordsPage {
     has_more: bool,
     /// The partitions whose records may be missing from this page, and why.
     missing: Vec<String>,
-    /// The reasons why records could not be decoded.
-    warnings: Vec<String>,
+    /// The reasons why records are shown undecoded, or why there are none.
+    warnings: Vec<Warning>,
     /// The number of offsets that this page has advanced by.
     scanned: u64,
     /// The number of offsets that are left.
@@ -194,7 +194,7 @@ async fn list_records(
         cursor: page.cursor.map(|cursor| cursor.to_string()),
         has_more: page.has_more,
         missing: page.missing,
-        warnings: page.warnings,
+        warnings: page.beyond_end.into_iter().chain(page.warnings).collect(),
         scanned: page.scanned,
         remaining: page.remaining,
     }))
