@@ -12,5 +12,5 @@ pub(crate) mod sentences;
 mod undo;
 mod users;
 
-pub(crate) use fields::AclBinding;
+pub(crate) use fields::{AclBinding, Scalar};
 pub(crate) use runner::{ActionContext, Column, Table};

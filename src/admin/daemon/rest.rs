@@ -8,11 +8,12 @@ mod consumers;
 mod elections;
 #[cfg(test)]
 pub(crate) mod error_statuses;
-mod evidence;
+pub(crate) mod evidence;
 mod group_offsets;
 mod group_roles;
 mod groups;
 pub(crate) mod health;
+mod input;
 mod log_dirs;
 pub(crate) mod openapi;
 mod partitions;

@@ -64,6 +64,12 @@ impl ClusterContext {
         Ok(self.unscoped_registry()?.map(|client| client.map_exchange(|exchange| self.scoped(exchange))))
     }
 
+    /// Returns whether a subject exists, even if the caller's grants hide it.
+    pub(crate) async fn has_subject(&self, subject: &str) -> ApiResult<bool> {
+        let Some(registry) = self.unscoped_registry()? else { return Ok(false) };
+        Ok(registry.latest(subject).await?.is_some())
+    }
+
     /// Applies the caller's grants to a registry.
     fn scoped(&self, registry: Arc<dyn Exchange>) -> Arc<dyn Exchange> {
         if self.grants.is_uniform() { registry } else { Arc::new(Scoped { registry, grants: self.grants.clone() }) }

@@ -109,7 +109,7 @@ fn a_stream_gets_one_receipt_per_record_in_order_while_it_stays_open() {
     stream.send(&first[9..]);
     assert_eq!(stream.outcome(), (200, Some(0)));
 
-    let bad = [r#"{"value":{"type":"BINARY","data":"?"}}"#, r#"{"partition_id":7}"#, "{oops}", "[]"];
+    let bad = [r#"{"value":{"type":"BINARY","data":"?"}}"#, r#"{"partition_id":7,"value":null}"#, "{oops}", "[]"];
     stream.send(&format!("{}\n{}{}", bad.concat(), record(&"x".repeat(1 << 20)), record("b")));
     let outcomes: Vec<_> = (0..6).map(|_| stream.outcome()).collect();
     assert_eq!(outcomes, [(400, None), (40403, None), (400, None), (400, None), (413, None), (200, Some(1))]);
@@ -166,7 +166,7 @@ fn a_stream_outlives_the_body_and_request_timeouts() {
 #[test]
 fn a_chunked_request_that_arrives_whole_reports_a_bad_record_in_its_status() {
     let api = Api::start();
-    let (authority, body) = (api.daemon.authority(), r#"{"partition_id":7}"#);
+    let (authority, body) = (api.daemon.authority(), r#"{"partition_id":7,"value":null}"#);
     let head = format!("POST {}/topics/t/records HTTP/1.1\r\nHost: {authority}\r\nTransfer-Encoding: chunked", api.at);
     let mut socket = TcpStream::connect(authority).unwrap();
     socket.write_all(format!("{head}\r\n\r\n{:x}\r\n{body}\r\n0\r\n\r\n", body.len()).as_bytes()).unwrap();
@@ -193,7 +193,7 @@ fn each_entry_of_a_batch_succeeds_or_fails_on_its_own() {
     let entries = json!([
         {"id": "a", "partition_id": 0, "key": {"data": 7}, "value": {"type": "BINARY", "data": "/wA="}},
         {"id": "b", "value": {"type": "AVRO", "data": 1}},
-        {"id": "c", "partition_id": 0, "headers": [{"name": "h", "value": null}]},
+        {"id": "c", "partition_id": 0, "value": null, "headers": [{"name": "h", "value": null}]},
     ]);
     let response = api.post("topics/t/records:batch", &json!({"entries": entries}));
     let (successes, failures) = (&response.json()["successes"], &response.json()["failures"]);
@@ -214,6 +214,35 @@ fn each_entry_of_a_batch_succeeds_or_fails_on_its_own() {
     assert_eq!(records[1]["value"], json!({"type": "BINARY", "data": "/wA=", "size": 2, "is_truncated": false}));
 }
 
+#[test]
+fn unknown_input_is_refused_by_name_and_changes_nothing() {
+    let api = Api::start();
+    let retention = json!([{"name": "retention.ms", "value": "30d"}]);
+    let quota = json!({"entity": [{"entity_type": "CLIENT_ID", "name": "noisy"}], "data": []});
+    let acls = "acls?resource_type=ANY&pattern_type=ANY&operation=ANY&permission=ANY&principal=";
+    for (method, path, body, name) in [
+        ("POST", "topics/t/records", json!({"key": {"data": "k"}, "value": {"balance": 120}}), "balance"),
+        ("POST", "topics/t/records", json!({"records": [{"value": 1}]}), "records"),
+        ("POST", "topics/t/records:batch", json!({"entries": [{"id": "a", "payload": 1}]}), "payload"),
+        ("POST", "topics", json!({"topic_name": "u", "partitions": 12}), "partitions"),
+        ("POST", "topics/t/configs:alter", json!({"data": retention, "dry_run": true}), "dry_run"),
+        ("POST", "topics/t/configs:alter?validate_only=true", json!({"data": retention}), "validate_only"),
+        ("POST", "client-quotas:alter", quota, "name"),
+        ("DELETE", "topics/t", json!({"validate_only": true}), "validate_only"),
+        ("DELETE", "topics/t?dry_run", Value::Null, "dry_run"),
+        ("DELETE", acls, Value::Null, "principal"),
+        ("GET", "topics/t/partitions/0/records?offset=5", Value::Null, "offset"),
+    ] {
+        let response = api.daemon.request(method, &format!("{}/{path}", api.at), &body.to_string(), "");
+        assert!(response.status == 400 && response.body.contains(&format!("`{name}`")), "{path}: {}", response.body);
+    }
+    assert_eq!(api.get("topics/t/configs/retention.ms").json()["is_default"], true);
+    assert_eq!((api.end_offset(), api.get("topics/u").status), (json!(0), 404));
+
+    assert_eq!(api.post("topics/t/configs:alter", &json!({"data": retention})).status, 204);
+    assert_eq!(api.get("topics/t/configs/retention.ms").json()["value"], "2592000000");
+}
+
 /// Collects the links in a document, from the first items of each list.
 fn collect_links(value: &Value, links: &mut Vec<String>) {
     match value {
@@ -230,7 +259,7 @@ fn collect_links(value: &Value, links: &mut Vec<String>) {
 fn links_resolve_and_lead_to_all_of_confluents_resources() {
     let api = Api::start();
     assert_eq!(api.post("topics", &json!({"topic_name": "-"})).status, 201);
-    api.post("topics/t/records", &json!({"partition_id": 0}));
+    api.post("topics/t/records", &json!({"partition_id": 0, "value": null}));
     let mut consume = logbus(["consume", "t", "-g", "g", "--from-beginning", "-b", &api.broker.bootstrap()]);
     let _member = KillOnDrop(consume.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
     let summary = || api.get("consumer-groups/g/lag-summary").json();
@@ -315,7 +344,7 @@ fn the_audit_log_describes_changes_without_previews_or_content() {
 fn a_reset_is_undone_only_on_its_own_cluster() {
     let (one, other) = (Api::start(), Api::start());
     let undo_dir = tempfile::tempdir().unwrap();
-    let mut reset = logbus("groups reset-offsets g --topic t --to-earliest --execute -b".split(' '));
+    let mut reset = logbus("groups reset-offsets g --topic t --to-earliest --create --execute -b".split(' '));
     assert!(
         reset.arg(one.broker.bootstrap()).env("LOGBUS_UNDO_DIR", undo_dir.path()).output().unwrap().status.success()
     );

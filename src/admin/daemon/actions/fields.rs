@@ -18,6 +18,17 @@ impl<'de> Deserialize<'de> for Scalar {
     }
 }
 
+#[cfg(test)]
+impl utoipa::PartialSchema for Scalar {
+    fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
+        use utoipa::openapi::schema::{ObjectBuilder, SchemaType, Type};
+        ObjectBuilder::new().schema_type(SchemaType::from_iter([Type::String, Type::Number, Type::Boolean])).into()
+    }
+}
+
+#[cfg(test)]
+impl utoipa::ToSchema for Scalar {}
+
 /// The type of resource whose configs change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -2,9 +2,10 @@
 
 use super::request::Request;
 use crate::clusters::ClusterContext;
+use logbus_model::Warning;
 
 /// Returns a warning if a request changes the credential of the daemon, and one if it changes the caller's own user.
-pub(super) fn warnings(caller: &ClusterContext, request: &Request) -> Vec<String> {
+pub(super) fn warnings(caller: &ClusterContext, request: &Request) -> Vec<Warning> {
     let (user, mechanism) = match request {
         Request::SetPassword { user, mechanism, .. } => (user, Some(mechanism.as_str())),
         Request::DeleteUser { user, mechanism } => (user, mechanism.as_deref()),
@@ -13,13 +14,13 @@ pub(super) fn warnings(caller: &ClusterContext, request: &Request) -> Vec<String
 
     let mut warnings = Vec::new();
     if is_daemons_credential(caller, user, mechanism) {
-        warnings.push(format!(
+        warnings.push(Warning::effect(format!(
             "the admin daemon itself authenticates as user {user}. It loses access to this cluster when it next \
              connects, until its configuration has a valid credential"
-        ));
+        )));
     }
     if is_signed_in_as(caller, user) {
-        warnings.push(format!("you are signed in as user {user}, so this may end your session"));
+        warnings.push(Warning::effect(format!("you are signed in as user {user}, so this may end your session")));
     }
     warnings
 }

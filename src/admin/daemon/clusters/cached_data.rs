@@ -11,6 +11,7 @@ use super::recently_used::RecentlyUsed;
 use logbus_client::Cluster;
 use logbus_connect::ConnectClusters;
 use logbus_grants::Grants;
+use logbus_transfer::keys::PartitionerCache;
 
 /// Maximum number of different combinations of grants that are kept. Their events are lost with them.
 const MAX_SCOPES: usize = 256;
@@ -20,6 +21,7 @@ pub(crate) struct CachedData {
     pub(super) client: Cluster,
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) evidence: EvidenceCache,
+    pub(crate) partitioners: PartitionerCache,
     scopes: Mutex<RecentlyUsed<Grants, Arc<Scope>>>,
 }
 
@@ -43,7 +45,7 @@ impl CachedData {
     }
 
     fn with_monitor(client: Cluster, monitor: Arc<Monitor>) -> CachedData {
-        CachedData { client, monitor, evidence: EvidenceCache::default(), scopes: Mutex::default() }
+        CachedData { client, monitor, evidence: EvidenceCache::default(), partitioners: PartitionerCache::default(), scopes: Mutex::default() }
     }
 
     pub(super) fn scope(&self, grants: &Grants) -> Arc<Scope> {

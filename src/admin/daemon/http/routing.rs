@@ -14,7 +14,8 @@ use axum::routing::{MethodFilter, MethodRouter};
 use crate::Daemon;
 use logbus_client::BoxFuture;
 
-type ResponseFuture = BoxFuture<'static, Response>;
+pub(crate) type ResponseFuture = BoxFuture<'static, Response>;
+pub(crate) type BoxedHandler = Arc<dyn Fn(Request, Daemon) -> ResponseFuture + Send + Sync>;
 
 /// Like [`axum::routing::get`].
 pub(crate) fn get<T: 'static>(handler: impl Handler<T, Daemon, Future = ResponseFuture>) -> MethodRouter<Daemon> {
@@ -26,16 +27,6 @@ pub(crate) fn post<T: 'static>(handler: impl Handler<T, Daemon, Future = Respons
     on(MethodFilter::POST, handler)
 }
 
-/// Like [`axum::routing::put`].
-pub(crate) fn put<T: 'static>(handler: impl Handler<T, Daemon, Future = ResponseFuture>) -> MethodRouter<Daemon> {
-    on(MethodFilter::PUT, handler)
-}
-
-/// Like [`axum::routing::patch`].
-pub(crate) fn patch<T: 'static>(handler: impl Handler<T, Daemon, Future = ResponseFuture>) -> MethodRouter<Daemon> {
-    on(MethodFilter::PATCH, handler)
-}
-
 /// Like [`axum::routing::delete`].
 pub(crate) fn delete<T: 'static>(handler: impl Handler<T, Daemon, Future = ResponseFuture>) -> MethodRouter<Daemon> {
     on(MethodFilter::DELETE, handler)
@@ -45,11 +36,15 @@ fn on<T: 'static>(
     method: MethodFilter,
     handler: impl Handler<T, Daemon, Future = ResponseFuture>,
 ) -> MethodRouter<Daemon> {
-    axum::routing::on(method, AnyHandler(Arc::new(move |request, daemon| handler.clone().call(request, daemon))))
+    on_boxed(method, Arc::new(move |request, daemon| handler.clone().call(request, daemon)))
+}
+
+pub(crate) fn on_boxed(method: MethodFilter, handler: BoxedHandler) -> MethodRouter<Daemon> {
+    axum::routing::on(method, AnyHandler(handler))
 }
 
 #[derive(Clone)]
-struct AnyHandler(Arc<dyn Fn(Request, Daemon) -> ResponseFuture + Send + Sync>);
+struct AnyHandler(BoxedHandler);
 
 impl Handler<(), Daemon> for AnyHandler {
     type Future = ResponseFuture;

@@ -86,6 +86,7 @@ pub(crate) struct DeleteAclsResponse {
 /// An ACL to create.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct CreateAclRequest {
     resource_type: AclResourceType,
     /// The resource name: `kafka-cluster` for the cluster, or `*` for all resources of the type.
@@ -105,6 +106,7 @@ pub(crate) struct CreateAclRequest {
 /// ACLs to create.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct CreateAclsRequest {
     #[cfg_attr(test, schema(max_items = 1000))]
     data: Vec<CreateAclRequest>,
@@ -140,7 +142,7 @@ pub(crate) struct DeleteAclsQuery {
     permission: AclPermission,
 }
 
-/// The name fields of an ACL filter. An omitted or empty field matches any value.
+/// The name fields of an ACL filter. An omitted field matches any value, and so does an empty one in a search.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[cfg_attr(test, into_params(parameter_in = Query))]
@@ -152,6 +154,15 @@ pub(crate) struct AclNamesQuery {
 }
 
 impl AclNamesQuery {
+    /// Refuses an empty field. It is probably an unset variable, and would widen a deletion to everyone's ACLs.
+    fn check_not_empty(&self) -> ApiResult<()> {
+        let fields = [("resource_name", &self.resource_name), ("principal", &self.principal), ("host", &self.host)];
+        match fields.into_iter().find(|(_, value)| value.as_deref() == Some("")) {
+            Some((name, _)) => Err(Problem::bad_request(format!("`{name}` is empty: omit it to match every ACL"))),
+            None => Ok(()),
+        }
+    }
+
     fn add_to(self, filter: Filter) -> Filter {
         let given = |name: Option<String>| name.filter(|name| !name.is_empty());
         let name = given(self.resource_name);
@@ -317,6 +328,7 @@ pub(crate) async fn delete_acls(
     names: Result<Query<AclNamesQuery>, QueryRejection>,
 ) -> ApiResult<Json<DeleteAclsResponse>> {
     let (Path(path), Query(query), Query(names)) = (path?, query?, names?);
+    names.check_not_empty()?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let (_, data) =
         runner.run(ChangeAcls(AclChange::Delete(vec![names.add_to(query.into())]), Side::Brokers), false).await?;

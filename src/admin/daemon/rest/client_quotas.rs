@@ -55,6 +55,7 @@ pub(crate) struct ClientQuotasData {
 /// A component of a quota entity.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct QuotaEntity {
     entity_type: QuotaEntityType,
     /// The entity name, or null for the default entity.
@@ -75,6 +76,7 @@ pub(crate) struct QuotaData {
 /// Quota changes to apply atomically.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct AlterQuotasRequest {
     /// The entity: one component, or a user and a client id.
     #[cfg_attr(test, schema(min_items = 1, max_items = 2))]
@@ -88,6 +90,7 @@ pub(crate) struct AlterQuotasRequest {
 /// A quota change.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct AlterQuota {
     #[cfg_attr(test, schema(min_length = 1))]
     name: String,

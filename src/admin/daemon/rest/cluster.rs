@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::evidence::warnings;
+use super::evidence::lacking;
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use crate::Daemon;
 use crate::access::Identity;
@@ -147,7 +147,7 @@ pub(crate) async fn list_clusters(
         let (metadata, missing) =
             tokio::join!(state.cluster.metadata(Topics::None), state.data.evidence.missing(&state.cluster));
         return Ok((
-            warnings(logbus_client::shortfall::facts(&missing)),
+            lacking(logbus_client::shortfall::facts(&missing)),
             list(vec![cluster_resource(&base, &metadata?)]),
         ));
     }
@@ -171,7 +171,7 @@ pub(crate) async fn list_clusters(
             Err(problem) => missing.push(format!("cluster {}: {}", managed.config.name, problem.into_message())),
         }
     }
-    Ok((warnings(missing), list(clusters)))
+    Ok((lacking(missing), list(clusters)))
 }
 
 /// Returns a cluster.

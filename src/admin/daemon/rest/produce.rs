@@ -11,17 +11,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use axum::Extension;
-use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, Request};
+use axum::extract::rejection::{PathRejection, QueryRejection};
+use axum::extract::{Path, Query, Request};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use self::body::{Received, receive};
 #[cfg(test)]
 use self::request::ProduceRequest;
 use self::request::{DecodedRecord, EncodedPayload, PayloadType};
+use super::evidence;
 use super::resource::Base;
 use super::runner::Runner;
 use super::topics::{TopicPath, fetch_topic};
@@ -31,7 +32,7 @@ use crate::clusters::{Caller, ClusterContext};
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
-use logbus_client::{Producer, ProducerConfig, ProducerRecord};
+use logbus_client::{Partitioner, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::plural;
 use logbus_ops::times::rfc3339;
 
@@ -39,6 +40,16 @@ use logbus_ops::times::rfc3339;
 const MAX_RECORDS: usize = 10_000;
 /// The delivery timeout, including retries.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Options for producing records.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
+pub(crate) struct ProduceQuery {
+    /// Whether to write text and JSON unchanged, even if the topic has a subject in the Schema Registry.
+    #[serde(default)]
+    raw: bool,
+}
 
 /// The result of producing a record.
 #[derive(Debug, Serialize)]
@@ -131,13 +142,36 @@ fn audit_outcome(outcomes: &[ApiResult<Receipt>]) -> Extension<Outcome> {
     Extension([Outcome::Done, Outcome::Unknown, Outcome::Denied].into_iter().find(occurs).unwrap_or(Outcome::Failed))
 }
 
+/// Returns the partitioner of the topic's other producers, if a record needs it. If it is unknown, those records fail.
+async fn partitioner(state: &ClusterContext, topic: &str, records: &mut [ApiResult<DecodedRecord>]) -> Option<Partitioner> {
+    let is_placed_by_key =
+        |record: &ApiResult<DecodedRecord>| matches!(record, Ok(DecodedRecord { partition: None, key: Some(_), .. }));
+    if !records.iter().any(is_placed_by_key) {
+        return None;
+    }
+
+    // The sample reveals no record, so it needs no grant to read.
+    let found = state.data.partitioners.partitioner_of(state.unscoped_client(), topic).await;
+    if let Err(error) = &found {
+        for record in records.iter_mut().filter(|record| is_placed_by_key(record)) {
+            *record = Err(error.clone().into());
+        }
+    }
+    found.ok()
+}
+
 /// Produces the valid records, and returns the receipt or the error of each record.
 async fn send(
     state: &ClusterContext,
     path: &TopicPath,
+    query: ProduceQuery,
     mut records: Vec<ApiResult<DecodedRecord>>,
 ) -> Vec<ApiResult<Receipt>> {
+    if !query.raw {
+        schemas::choose_topic_schemas(state, &path.topic_name, &mut records).await;
+    }
     schemas::encode(state, &path.topic_name, &mut records).await;
+
     let config = ProducerConfig {
         // A new producer id for each request would stay in the broker's memory for a day.
         idempotent: false,
@@ -146,6 +180,8 @@ async fn send(
         linger: Duration::ZERO,
         delivery_timeout: DELIVERY_TIMEOUT,
         goes_on: true,
+        creates_topics: false,
+        partitioner: partitioner(state, &path.topic_name, &mut records).await,
         report_deliveries: true,
         ..ProducerConfig::default()
     };
@@ -194,7 +230,7 @@ async fn send(
 ///
 /// A chunked request without an `Idempotency-Key` that stays open is a stream: the status is 200, and each record gets a
 /// line with its receipt or its error, in order.
-#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/records", tag = "Records", params(TopicPath),
+#[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/records", tag = "Records", params(TopicPath, ProduceQuery),
     request_body = ProduceRequest,
     responses((status = 200, body = ProduceData), (status = 400, body = ErrorBody), (status = 404, body = ErrorBody),
         (status = 413, body = ErrorBody))))]
@@ -204,10 +240,11 @@ pub(crate) async fn produce(
     runner: Runner,
     revocation: Revocation,
     path: Result<Path<TopicPath>, PathRejection>,
+    query: Result<Query<ProduceQuery>, QueryRejection>,
     request: Request,
 ) -> ApiResult<Response> {
     let json = [(CONTENT_TYPE, "application/json")];
-    let Path(path) = path?;
+    let (Path(path), Query(query)) = (path?, query?);
     let body = match receive(request).await? {
         Received::Whole(body) => body,
         Received::Stream(body) => {
@@ -215,16 +252,19 @@ pub(crate) async fn produce(
             fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
             // Asks nginx and similar proxies not to hold back the receipts.
             let unbuffered = [("x-accel-buffering", "no")];
-            return Ok((json, unbuffered, stream::start(state, revocation, path, body)).into_response());
+            return Ok((json, unbuffered, stream::start(state, revocation, path, query, body)).into_response());
         }
     };
     let records: Vec<_> = request::parse(&body)?.into_iter().map(Ok).collect();
     fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let outcomes = send(&state, &path, records).await;
+    let outcomes = send(&state, &path, query, records).await;
     (runner.context.audit)(describe_change(&path, &outcomes));
-    if let [Err(problem)] = &outcomes[..] {
-        return Err(problem.clone());
-    }
+
+    let status = match outcomes.first() {
+        Some(Err(problem)) if outcomes.iter().all(Result::is_err) => problem.status(),
+        _ => StatusCode::OK,
+    };
     let outcome = audit_outcome(&outcomes);
-    Ok((json, outcome, outcomes.into_iter().map(receipt_line).collect::<Vec<_>>().concat()).into_response())
+    let partial = evidence::partial(status.is_success() && outcomes.iter().any(Result::is_err));
+    Ok((status, json, partial, outcome, outcomes.into_iter().map(receipt_line).collect::<Vec<_>>().concat()).into_response())
 }

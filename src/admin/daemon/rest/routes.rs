@@ -2,12 +2,13 @@
 
 use axum::Router;
 
+use super::input::{delete, get, patch, post, put};
 use super::{
     acls, client_quotas, cluster, configs, consumers, elections, evidence, group_offsets, group_roles, groups, health,
     log_dirs, partitions, produce, query, reassignments, records, runner, snapshot, topics, transactions, users,
 };
 use crate::Daemon;
-use crate::http::routing::{delete, from_fn, get, patch, post, put};
+use crate::http::routing::from_fn;
 
 const ASSIGNMENT: &str = "/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}\
     /assignments/{topic_name}/partitions/{partition_id}";

@@ -11,8 +11,10 @@ use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
+use super::input::null_as_default;
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
 use super::runner::Runner;
+use crate::actions::Scalar;
 use crate::clusters::{Caller, ClusterContext};
 #[cfg(test)]
 use crate::error::ErrorBody;
@@ -22,6 +24,7 @@ use logbus_actions::topics::{AddPartitions, CreateTopics, DeleteTopics};
 use logbus_client::{ClientError, Metadata, Partition, Topic, Topics};
 use logbus_model::acl::Operation;
 use logbus_ops::topics::NewTopic;
+use logbus_text::units::without_unit;
 
 /// Path parameters that identify a topic.
 #[derive(Debug, Deserialize)]
@@ -75,9 +78,20 @@ pub(crate) struct TopicQuery {
     include_authorized_operations: Option<bool>,
 }
 
-/// A request to create a topic.
+/// Options for listing topics.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct TopicsQuery {
+    /// Whether to return `authorized_operations`. Confluent's proxy spells it like this only here.
+    include_authorized_operations: Option<bool>,
+}
+
+/// A request to create a topic.
+#[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct CreateTopicRequest {
     #[cfg_attr(test, schema(pattern = "^[a-zA-Z0-9._-]{1,249}$"))]
     topic_name: String,
@@ -91,20 +105,23 @@ pub(crate) struct CreateTopicRequest {
     replication_factor: Option<i16>,
     /// The broker IDs for each partition, keyed by partition index. Cannot be combined with `partitions_count` or
     /// `replication_factor`.
-    #[serde(default)]
-    #[cfg_attr(test, schema(value_type = BTreeMap<String, Vec<i32>>))]
+    #[serde(default, deserialize_with = "null_as_default")]
+    #[cfg_attr(test, schema(value_type = Option<BTreeMap<String, Vec<i32>>>))]
     replicas_assignments: BTreeMap<i32, Vec<i32>>,
     /// The topic configs.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
+    #[cfg_attr(test, schema(nullable))]
     configs: Vec<CreateTopicConfig>,
     /// If `true`, validates the request without creating the topic.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
+    #[cfg_attr(test, schema(nullable))]
     validate_only: bool,
 }
 
 /// A request to add partitions to a topic.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct UpdateTopicRequest {
     /// The new total number of partitions. Must be greater than the current number.
     #[cfg_attr(test, schema(minimum = 1))]
@@ -115,13 +132,14 @@ pub(crate) struct UpdateTopicRequest {
 }
 
 /// A config entry for a new topic.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct CreateTopicConfig {
     name: String,
-    /// The value. Null keeps the default.
+    /// The value, which may have a unit such as `7d`. Null keeps the default.
     #[serde(default)]
-    value: Option<String>,
+    value: Option<Scalar>,
 }
 
 /// Returns the resource location of a topic.
@@ -192,17 +210,35 @@ pub(crate) async fn fetch_topic(
     Ok((cluster, find_topic(metadata, name)?))
 }
 
+async fn add_authorized_operations(state: &ClusterContext, topics: &mut [Resource<TopicData>]) -> ApiResult<()> {
+    let names: Vec<String> = topics.iter().map(|topic| topic.data.topic_name.clone()).collect();
+    let mut found = authorized_operations(&state.cluster, &names).await?;
+    if found.is_empty() && !names.is_empty() {
+        return Err(Problem::bad_request("the cluster does not report authorized operations"));
+    }
+
+    for topic in topics {
+        topic.data.authorized_operations = found.remove(&topic.data.topic_name);
+    }
+    Ok(())
+}
+
 /// Lists all topics, including internal topics.
-#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics", tag = "Topic", params(ClusterPath),
+#[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics", tag = "Topic", params(ClusterPath, TopicsQuery),
     responses((status = 200, body = Collection<TopicData>), (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_topics(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
+    query: Result<Query<TopicsQuery>, QueryRejection>,
 ) -> ApiResult<Json<Collection<TopicData>>> {
-    let Path(path) = path?;
+    let (Path(path), Query(query)) = (path?, query?);
     let (cluster, metadata) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::All).await?;
-    let topics = metadata.topics.values().map(|t| topic_resource(&cluster, cluster_id_of(&path), t)).collect();
+    let mut topics: Vec<_> = metadata.topics.values().map(|t| topic_resource(&cluster, cluster_id_of(&path), t)).collect();
+
+    if query.include_authorized_operations == Some(true) {
+        add_authorized_operations(&state, &mut topics).await?;
+    }
     Ok(Json(Collection::new("KafkaTopicList", &cluster.join("topics"), topics)))
 }
 
@@ -233,6 +269,13 @@ pub(crate) async fn create_topic(
     Ok((status, [(LOCATION, topic.link().to_owned())], Json(topic)))
 }
 
+impl CreateTopicConfig {
+    fn into_entry(self) -> Option<(String, String)> {
+        let value = without_unit(&self.name, self.value?.0);
+        Some((self.name, value))
+    }
+}
+
 impl CreateTopicRequest {
     fn into_topic(self) -> ApiResult<NewTopic> {
         let has_counts = self.partitions_count.is_some() || self.replication_factor.is_some();
@@ -249,7 +292,7 @@ impl CreateTopicRequest {
             partitions: self.partitions_count,
             replication_factor: self.replication_factor,
             assignment: self.replicas_assignments.into_values().collect(),
-            configs: self.configs.into_iter().filter_map(|c| Some((c.name, c.value?))).collect(),
+            configs: self.configs.into_iter().filter_map(CreateTopicConfig::into_entry).collect(),
         })
     }
 }
@@ -267,9 +310,7 @@ pub(crate) async fn get_topic(
     let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     let mut resource = topic_resource(&cluster, &path.cluster_id, &topic);
     if query.include_authorized_operations == Some(true) {
-        let found = authorized_operations(&state.cluster, &[topic.name]).await?.into_values().next();
-        let unreported = || Problem::bad_request("the cluster does not report authorized operations");
-        resource.data.authorized_operations = Some(found.ok_or_else(unreported)?);
+        add_authorized_operations(&state, std::slice::from_mut(&mut resource)).await?;
     }
     Ok(Json(resource))
 }
@@ -323,6 +364,15 @@ mod tests {
             wanted(r#"{"topic_name":"t","configs":[{"name":"retention.ms","value":"1"},{"name":"x"}]}"#).unwrap();
         assert_eq!((topic.partitions, topic.replication_factor), (None, None));
         assert_eq!(topic.configs, [("retention.ms".to_owned(), "1".to_owned())]);
+    }
+
+    #[test]
+    fn configs_may_be_null_and_their_values_numbers_or_amounts_with_a_unit() {
+        assert!(wanted(r#"{"topic_name":"t","configs":null,"replicas_assignments":null}"#).unwrap().configs.is_empty());
+
+        let json = r#"{"topic_name":"t","configs":[{"name":"retention.ms","value":"7d"},{"name":"a","value":-1}]}"#;
+        let values: Vec<String> = wanted(json).unwrap().configs.into_iter().map(|(_, value)| value).collect();
+        assert_eq!(values, ["604800000", "-1"]);
     }
 
     #[test]

@@ -84,6 +84,7 @@ pub(crate) struct CredentialData {
 /// A password to set.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct SetPasswordRequest {
     #[cfg_attr(test, schema(min_length = 1, format = "password"))]
     password: String,

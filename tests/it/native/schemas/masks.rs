@@ -53,6 +53,7 @@ fn a_secret_at_a_masked_path_is_in_no_response_and_cannot_be_tested_for() {
             let [right, wrong] = [secret, "unknown"]
                 .map(|guess| call(&format!("{browser}?search={}", search.replace(SLOT, guess)), None));
             assert_eq!((&right["records"], &right["warnings"]), (&json!([]), &wrong["warnings"]), "{context}");
+            assert_eq!(right["missing"], wrong["missing"], "{context}");
         }
         let query =
             |statement: String| call(&format!("{cluster}/query"), Some(json!({"statement": statement})))["rows"].take();

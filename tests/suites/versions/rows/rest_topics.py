@@ -94,6 +94,7 @@ def post_records(c: Check) -> None:
     one(
         [c.http(f"POST ~/topics/{topic}/records", {"value": {"type": "STRING", "data": "a"}})], error_code=200, offset=0
     )
+    c.http(f"POST ~/topics/{topic}/records", {"value": {"balance": 120}}, status=400)
     batch = {"entries": [{"id": "1", "value": {"type": "STRING", "data": "b"}}]}
     one(c.http(f"POST ~/topics/{topic}/records:batch", batch, status=207)["successes"], offset=1)
     c.equal(c.oracle.values(topic), ["a", "b"])

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use axum::http::StatusCode;
+use serde_json::Value;
 use utoipa::OpenApi;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{RefOr, Response};
@@ -83,6 +84,28 @@ fn set_default_description(status: &str, response: &mut Response) {
     if response.description.is_empty() {
         let code = status.parse::<u16>().ok().and_then(|code| StatusCode::from_u16(code).ok());
         response.description = code.and_then(|code| code.canonical_reason()).unwrap_or(status).to_owned();
+    }
+}
+
+#[test]
+fn every_object_in_a_request_body_refuses_unknown_fields() {
+    fn check(api: &Value, schema: &Value, place: &str) {
+        if let Some(name) = schema["$ref"].as_str() {
+            return check(api, api.pointer(&name[1..]).unwrap(), name);
+        }
+        if schema.get("properties").is_some() {
+            assert_eq!(schema["additionalProperties"], false, "{place} needs #[serde(deny_unknown_fields)]");
+        }
+        match schema {
+            Value::Array(items) => items.iter().for_each(|item| check(api, item, place)),
+            Value::Object(fields) => fields.values().for_each(|field| check(api, field, place)),
+            _ => {}
+        }
+    }
+
+    let api = serde_json::to_value(generate()).unwrap();
+    for (path, item) in api["paths"].as_object().unwrap() {
+        item.as_object().unwrap().values().for_each(|operation| check(&api, &operation["requestBody"], path));
     }
 }
 

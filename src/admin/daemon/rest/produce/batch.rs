@@ -2,20 +2,18 @@
 
 use std::collections::HashSet;
 
-use axum::extract::Path;
-use axum::extract::rejection::{JsonRejection, PathRejection};
+use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
+use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 
-#[cfg(test)]
-use super::request::ProduceRequest;
-use super::request::parse_record;
-use super::{MAX_RECORDS, Receipt, audit_outcome, describe_change, send, too_many_records};
+use super::request::{Payload, ProduceHeader, ProduceRequest};
+use super::{MAX_RECORDS, ProduceQuery, Receipt, audit_outcome, describe_change, send, too_many_records};
 use crate::access::Outcome;
 use crate::clusters::Caller;
 use crate::error::{ApiResult, ErrorBody, Problem};
+use crate::rest::input::present;
 use crate::rest::resource::Base;
 use crate::rest::runner::Runner;
 use crate::rest::topics::{TopicPath, fetch_topic};
@@ -25,22 +23,37 @@ const MAX_ID_LEN: usize = 80;
 /// Records to produce.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct ProduceBatchRequest {
-    #[cfg_attr(test, schema(value_type = Vec<ProduceBatchEntry>, min_items = 1, max_items = 10000))]
-    entries: Vec<Box<RawValue>>,
+    #[cfg_attr(test, schema(min_items = 1, max_items = 10000))]
+    entries: Vec<ProduceBatchEntry>,
 }
 
 /// A record to produce, with an ID.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct ProduceBatchEntry {
     /// An ID that is unique within the request.
     #[cfg_attr(test, schema(min_length = 1, max_length = 80))]
     id: String,
-    // Parsed separately, so that an invalid record fails only its own entry.
-    #[serde(flatten)]
-    #[cfg_attr(test, schema(value_type = ProduceRequest))]
-    _record: serde::de::IgnoredAny,
+    #[serde(default)]
+    partition_id: Option<i32>,
+    #[serde(default)]
+    headers: Option<Vec<ProduceHeader>>,
+    #[serde(default)]
+    key: Option<Payload>,
+    #[serde(default, deserialize_with = "present")]
+    #[cfg_attr(test, schema(value_type = Option<Payload>))]
+    value: Option<Option<Payload>>,
+    #[serde(default)]
+    timestamp: Option<String>,
+}
+
+impl From<ProduceBatchEntry> for ProduceRequest {
+    fn from(ProduceBatchEntry { partition_id, headers, key, value, timestamp, .. }: ProduceBatchEntry) -> ProduceRequest {
+        ProduceRequest { partition_id, headers, key, value, timestamp }
+    }
 }
 
 /// The results of a batch, each list in the order of the request.
@@ -69,40 +82,40 @@ pub(crate) struct ProduceBatchFailure {
     error: ErrorBody,
 }
 
-fn entry_ids(entries: &[Box<RawValue>]) -> ApiResult<Vec<String>> {
+fn entry_ids(entries: &[ProduceBatchEntry]) -> ApiResult<Vec<String>> {
     match entries.len() {
         0 => return Err(Problem::bad_request("the request has no entries")),
         1..=MAX_RECORDS => {}
         _ => return Err(too_many_records()),
     }
     let mut seen = HashSet::new();
-    let id = |(index, entry): (usize, &RawValue)| {
+    let id = |(index, ProduceBatchEntry { id, .. }): (usize, &ProduceBatchEntry)| {
         let bad = |text: String| Problem::bad_request(format!("entry {index}: {text}"));
-        let ProduceBatchEntry { id, .. } = serde_json::from_str(entry.get()).map_err(|e| bad(e.to_string()))?;
         if !(1..=MAX_ID_LEN).contains(&id.chars().count()) {
             return Err(bad(format!("the id must have 1 to {MAX_ID_LEN} characters")));
         }
-        if seen.insert(id.clone()) { Ok(id) } else { Err(bad(format!("an earlier entry also has the id {id}"))) }
+        if seen.insert(id.clone()) { Ok(id.clone()) } else { Err(bad(format!("an earlier entry also has the id {id}"))) }
     };
-    entries.iter().map(Box::as_ref).enumerate().map(id).collect()
+    entries.iter().enumerate().map(id).collect()
 }
 
 /// Produces a batch of records. Each succeeds or fails on its own.
 #[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/records:batch", tag = "Records",
-    params(TopicPath), request_body = ProduceBatchRequest,
+    params(TopicPath, ProduceQuery), request_body = ProduceBatchRequest,
     responses((status = 207, body = ProduceBatchData), (status = 400, body = ErrorBody), (status = 404, body = ErrorBody))))]
 pub(crate) async fn produce_batch(
     Caller(state): Caller,
     base: Base,
     runner: Runner,
     path: Result<Path<TopicPath>, PathRejection>,
+    query: Result<Query<ProduceQuery>, QueryRejection>,
     body: Result<Json<ProduceBatchRequest>, JsonRejection>,
 ) -> ApiResult<(StatusCode, Extension<Outcome>, Json<ProduceBatchData>)> {
-    let (Path(path), Json(body)) = (path?, body?);
+    let (Path(path), Query(query), Json(body)) = (path?, query?, body?);
     let ids = entry_ids(&body.entries)?;
-    let records: Vec<_> = body.entries.iter().map(|entry| parse_record(entry.get().as_bytes())).collect();
+    let records: Vec<_> = body.entries.into_iter().map(|entry| ProduceRequest::from(entry).decode()).collect();
     fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let outcomes = send(&state, &path, records).await;
+    let outcomes = send(&state, &path, query, records).await;
     (runner.context.audit)(describe_change(&path, &outcomes));
     let audited = audit_outcome(&outcomes);
     let mut data = ProduceBatchData::default();

@@ -6,6 +6,7 @@ use serde_json::value::RawValue;
 use super::schemas::{SchemaChoice, UsedSchema};
 use super::{MAX_RECORDS, too_many_records};
 use crate::error::{ApiResult, Problem};
+use crate::rest::input::present;
 use logbus_model::{TimestampMs, base64_decode};
 use logbus_ops::times::parse_time;
 use logbus_schema::SchemaType;
@@ -13,24 +14,28 @@ use logbus_schema::SchemaType;
 /// A record to produce. A request body may contain several in sequence, and each gets its own result.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct ProduceRequest {
     /// The partition. If omitted, it is chosen by the key, or arbitrarily without one.
     #[serde(default)]
-    partition_id: Option<i32>,
+    pub(super) partition_id: Option<i32>,
     #[serde(default)]
-    headers: Option<Vec<ProduceHeader>>,
+    pub(super) headers: Option<Vec<ProduceHeader>>,
     #[serde(default)]
-    key: Option<Payload>,
-    #[serde(default)]
-    value: Option<Payload>,
+    pub(super) key: Option<Payload>,
+    /// The value. Null produces a tombstone, and so does a key without a value.
+    #[serde(default, deserialize_with = "present")]
+    #[cfg_attr(test, schema(value_type = Option<Payload>))]
+    pub(super) value: Option<Option<Payload>>,
     /// The timestamp in RFC 3339 format. Defaults to the current time.
     #[serde(default)]
-    timestamp: Option<String>,
+    pub(super) timestamp: Option<String>,
 }
 
 /// A header of a record to produce.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct ProduceHeader {
     name: String,
     /// The base64-encoded value.
@@ -41,12 +46,15 @@ pub(crate) struct ProduceHeader {
 /// A key or a value.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct Payload {
-    /// The encoding of `data`. Defaults to `STRING` for a string, and to `JSON` for anything else.
+    /// The encoding of `data`. Defaults to the topic's latest schema. Without one, it is `STRING` for a string, and
+    /// `JSON` for anything else.
     #[serde(default, rename = "type")]
     kind: Option<PayloadType>,
-    /// Text for `STRING`, base64 for `BINARY`, or else any JSON value. Null produces a null key or value.
-    #[serde(default)]
+    /// Text for `STRING`, base64 for `BINARY`, or else any JSON value. Null produces a null key or value. A value
+    /// must have this field.
+    #[serde(default, deserialize_with = "present")]
     #[cfg_attr(test, schema(value_type = serde_json::Value))]
     data: Option<Box<RawValue>>,
     /// The subject of the schema. Defaults to `TOPIC-key` or `TOPIC-value`.
@@ -99,6 +107,8 @@ impl From<SchemaType> for PayloadType {
 pub(super) struct EncodedPayload {
     pub(super) kind: PayloadType,
     pub(super) bytes: Vec<u8>,
+    /// Whether the request has named the type.
+    pub(super) has_type: bool,
     /// The schema that the bytes, which are still JSON, must be encoded with.
     pub(super) choice: Option<SchemaChoice>,
     pub(super) schema: Option<UsedSchema>,
@@ -119,7 +129,7 @@ fn from_base64(what: &str, text: &str) -> ApiResult<Vec<u8>> {
 
 impl Payload {
     fn into_bytes(self, what: &str) -> ApiResult<Option<EncodedPayload>> {
-        let Some(data) = self.data else { return Ok(None) };
+        let Some(data) = self.data.filter(|data| data.get() != "null") else { return Ok(None) };
         let json = data.get();
         let text = || {
             serde_json::from_str::<String>(json)
@@ -131,6 +141,13 @@ impl Payload {
                 "the {what} has a schema, so it needs the type AVRO, PROTOBUF or JSONSCHEMA"
             )));
         }
+        let sources = [self.schema.is_some(), self.schema_id.is_some(), self.schema_version.is_some()];
+        if sources.into_iter().filter(|is_given| *is_given).count() > 1 {
+            return Err(Problem::bad_request(format!(
+                "the {what} may have only one of `schema`, `schema_id` and `schema_version`"
+            )));
+        }
+
         let choice = SchemaChoice {
             subject: self.subject,
             strategy: self.subject_name_strategy,
@@ -138,7 +155,13 @@ impl Payload {
             version: self.schema_version,
             text: schema_type.zip(self.schema),
         };
-        let has_schema = schema_type.is_some() || self.kind.is_none() && choice != SchemaChoice::default();
+        let has_schema = schema_type.is_some() || sources.contains(&true) || choice != SchemaChoice::default();
+        if has_schema && self.kind.is_some() && schema_type.is_none() {
+            return Err(Problem::bad_request(format!(
+                "the {what} refers to a schema, which the types STRING, JSON and BINARY do not use: omit `type`"
+            )));
+        }
+
         let kind = self.kind.unwrap_or(if json.starts_with('"') && !has_schema {
             PayloadType::String
         } else {
@@ -152,7 +175,8 @@ impl Payload {
             PayloadType::String => text()?.into_bytes(),
             PayloadType::Binary => from_base64(&format!("the data of the {what}"), &text()?)?,
         };
-        Ok(Some(EncodedPayload { kind, bytes, choice: has_schema.then_some(choice), schema: None }))
+        let has_type = self.kind.is_some();
+        Ok(Some(EncodedPayload { kind, bytes, has_type, choice: has_schema.then_some(choice), schema: None }))
     }
 }
 
@@ -165,7 +189,19 @@ impl ProduceRequest {
         serde_json::from_slice(text).map_err(|e| e.to_string())
     }
 
-    fn decode(self) -> ApiResult<DecodedRecord> {
+    pub(super) fn decode(self) -> ApiResult<DecodedRecord> {
+        let key = self.key.map(|key| key.into_bytes("key")).transpose()?.flatten();
+        let value = match self.value {
+            None if key.is_none() => {
+                return Err(Problem::bad_request("the record has no key and no value: add `\"value\": {\"data\": …}`"));
+            }
+            Some(Some(Payload { data: None, .. })) => {
+                return Err(Problem::bad_request("the value has no `data`: for a tombstone, send `\"value\": null`"));
+            }
+            Some(Some(value)) => value.into_bytes("value")?,
+            None | Some(None) => None,
+        };
+
         let now = TimestampMs::now();
         let time = self.timestamp.map(|text| parse_time(&text, now.0)).transpose().map_err(Problem::bad_request)?;
         let header = |h: ProduceHeader| {
@@ -175,8 +211,8 @@ impl ProduceRequest {
         Ok(DecodedRecord {
             partition: self.partition_id,
             timestamp: time.map_or(now, TimestampMs),
-            key: self.key.map(|key| key.into_bytes("key")).transpose()?.flatten(),
-            value: self.value.map(|value| value.into_bytes("value")).transpose()?.flatten(),
+            key,
+            value,
             headers: self.headers.into_iter().flatten().map(header).collect::<ApiResult<_>>()?,
         })
     }
@@ -229,9 +265,24 @@ mod tests {
         let sent = |json: &str| value(json).unwrap().unwrap();
         assert_eq!(sent(r#"{"headers":null,"key":null,"value":{"data": "aGk="}}"#), b"aGk=");
         assert_eq!(sent(r#"{"value":{"type":null,"schema_id":null,"data":{"a":1.0}}}"#), br#"{"a":1.0}"#);
-        assert_eq!(value(r#"{"value":{"schema_id":1}}"#), Ok(None));
         let with_schema = parse_record(br#"{"value":{"schema_id":1,"data":"a"}}"#).unwrap().value.unwrap();
         assert_eq!((with_schema.choice.unwrap().id, &with_schema.bytes[..]), (Some(1), &b"\"a\""[..]));
+    }
+
+    #[test]
+    fn a_value_is_null_only_on_request() {
+        for body in [r#"{"value":null}"#, r#"{"key":{"schema_id":1},"value":{"data":null}}"#, r#"{"key":{"data":1}}"#] {
+            assert_eq!(value(body), Ok(None), "{body}");
+        }
+        for (body, cause) in [
+            (r#"{"key":{"data":"k"},"value":{"balance":120}}"#, "unknown field `balance`"),
+            (r#"{"records":[{"value":1}]}"#, "unknown field `records`"),
+            (r#"{"key":{"data":"k"},"value":{"type":"JSON"}}"#, "no `data`"),
+            (r#"{"key":null,"partition_id":0}"#, "no key and no value"),
+            ("{}", "no key and no value"),
+        ] {
+            assert!(value(body).unwrap_err().into_message().contains(cause), "{body}");
+        }
     }
 
     #[test]
@@ -242,16 +293,18 @@ mod tests {
             r#"{"value":{"type":"STRING","data":1}}"#,
             r#"{"value":{"type":"BINARY","data":"?"}}"#,
             r#"{"value":{"type":"THRIFT","data":"x"}}"#,
-            r#"{"headers":[{"name":"h","value":"?"}]}"#,
-            r#"{"timestamp":"soon"}"#,
-            r#"{} {"value":3}"#,
+            r#"{"value":{"type":"JSON","schema_id":1,"data":1}}"#,
+            r#"{"value":{"schema_version":2,"schema_id":1,"data":1}}"#,
+            r#"{"value":null,"headers":[{"name":"h","value":"?"}]}"#,
+            r#"{"value":null,"timestamp":"soon"}"#,
+            r#"{"value":null} {"value":3}"#,
         ];
         for body in bad {
             assert_eq!(value(body).unwrap_err().status(), StatusCode::BAD_REQUEST, "{body}");
         }
-        assert_eq!(parse(b"{}{}").unwrap().len(), 2);
-        assert_eq!(parse("{}".repeat(MAX_RECORDS).as_bytes()).unwrap().len(), MAX_RECORDS);
-        let more = parse("{}".repeat(MAX_RECORDS + 1).as_bytes());
+        let record = r#"{"value":null}"#;
+        assert_eq!(parse(record.repeat(MAX_RECORDS).as_bytes()).unwrap().len(), MAX_RECORDS);
+        let more = parse(record.repeat(MAX_RECORDS + 1).as_bytes());
         assert_eq!(more.err().map(|problem| problem.status()), Some(StatusCode::PAYLOAD_TOO_LARGE));
     }
 }

@@ -1,4 +1,4 @@
-//! Encodes the keys and values of a request that refer to a schema.
+//! Encodes the keys and values of a request that refer to a schema, or whose topic has one.
 
 use std::collections::HashMap;
 
@@ -32,6 +32,50 @@ pub(super) struct UsedSchema {
 }
 
 type Resolved = ApiResult<(Encoder, PayloadType, UsedSchema)>;
+
+/// Keeps plain data out of a topic that has a subject, because its consumers would fail on it. Data without a type gets
+/// the latest schema, as in Confluent's proxy, and text or JSON by name is refused.
+pub(super) async fn choose_topic_schemas(state: &ClusterContext, topic: &str, records: &mut [ApiResult<DecodedRecord>]) {
+    for part in [Part::Key, Part::Value] {
+        if !records.iter_mut().any(|record| plain_payload(record, part).is_some()) {
+            continue;
+        }
+
+        let subject = part.subject(topic);
+        let has_subject = state.has_subject(&subject).await;
+        for record in &mut *records {
+            let Some(payload) = plain_payload(record, part) else { continue };
+            match &has_subject {
+                Ok(false) => {}
+                Ok(true) if payload.has_type => {
+                    let message = format!("the {} would lack the schema of subject {subject}", part.name());
+                    let hint = "omit `type` to encode it, or add `?raw=true` to write it unchanged";
+                    *record = Err(Problem::bad_request(message).with_hint(hint));
+                }
+                Ok(true) => payload.use_latest_schema(),
+                Err(problem) => {
+                    *record = Err(problem.clone().with_hint("`?raw=true` writes the record without a schema"));
+                }
+            }
+        }
+    }
+}
+
+/// Returns a key or value that would be written as text or JSON.
+fn plain_payload(record: &mut ApiResult<DecodedRecord>, part: Part) -> Option<&mut EncodedPayload> {
+    let record = record.as_mut().ok()?;
+    let payload = if part == Part::Key { &mut record.key } else { &mut record.value };
+    payload.as_mut().filter(|payload| payload.choice.is_none() && !matches!(payload.kind, PayloadType::Binary))
+}
+
+impl EncodedPayload {
+    fn use_latest_schema(&mut self) {
+        if matches!(self.kind, PayloadType::String) {
+            self.bytes = serde_json::Value::from(String::from_utf8_lossy(&self.bytes)).to_string().into_bytes();
+        }
+        self.choice = Some(SchemaChoice::default());
+    }
+}
 
 /// Replaces JSON with its encoding. Each schema is resolved once.
 pub(super) async fn encode(state: &ClusterContext, topic: &str, records: &mut [ApiResult<DecodedRecord>]) {

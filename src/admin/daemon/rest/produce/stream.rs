@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::request::{DecodedRecord, parse_record};
 use super::splitter::{Piece, Splitter};
-use super::{MAX_RECORDS, receipt_line, send};
+use super::{MAX_RECORDS, ProduceQuery, receipt_line, send};
 use crate::access::Revocation;
 use crate::clusters::ClusterContext;
 use crate::error::{ApiResult, Problem};
@@ -37,12 +37,12 @@ const LINGER: Duration = Duration::from_secs(1);
 type Queued<'a> = (ApiResult<DecodedRecord>, SemaphorePermit<'a>);
 
 /// Starts producing the records of a request body, and returns the response body.
-pub(super) fn start(state: ClusterContext, revocation: Revocation, path: TopicPath, body: Body) -> Body {
+pub(super) fn start(state: ClusterContext, revocation: Revocation, path: TopicPath, query: ProduceQuery, body: Body) -> Body {
     let mut chunks = body.into_data_stream();
     // A client may send as many records as in an ordinary request before it reads a receipt.
     let (receipts, lines) = mpsc::channel(MAX_RECORDS);
     logbus_tasks::spawn(async move {
-        run(&state, revocation.wait(), &path, &mut chunks, receipts, IDLE_TIMEOUT).await;
+        run(&state, revocation.wait(), &path, query, &mut chunks, receipts, IDLE_TIMEOUT).await;
         let _ = timeout(LINGER, async { while let Some(Ok(_)) = chunks.next().await {} }).await;
     });
     Body::from_stream(stream::unfold(lines, |mut lines| async move {
@@ -55,6 +55,7 @@ async fn run(
     state: &ClusterContext,
     revoked: impl Future<Output = Problem>,
     path: &TopicPath,
+    query: ProduceQuery,
     chunks: &mut BodyDataStream,
     receipts: mpsc::Sender<Vec<u8>>,
     idle_timeout: Duration,
@@ -67,7 +68,7 @@ async fn run(
     };
     tokio::select! {
         () = reader => {}
-        () = write_records(state, revoked, path, queued, &receipts) => {}
+        () = write_records(state, revoked, path, query, queued, &receipts) => {}
     }
 }
 
@@ -119,6 +120,7 @@ async fn write_records(
     state: &ClusterContext,
     revoked: impl Future<Output = Problem>,
     path: &TopicPath,
+    query: ProduceQuery,
     mut queued: mpsc::UnboundedReceiver<Queued<'_>>,
     receipts: &mpsc::Sender<Vec<u8>>,
 ) {
@@ -131,9 +133,9 @@ async fn write_records(
             count = queued.recv_many(&mut batch, MAX_RECORDS) => if count == 0 { return },
         }
         let (records, _permits): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
-        // The producer would create a deleted topic again.
+        // The producer would retry a deleted topic until its timeout.
         let outcomes = match state.cluster.topic(&path.topic_name, true).await {
-            Ok(_) => send(state, path, records).await,
+            Ok(_) => send(state, path, query, records).await,
             Err(error) => records.into_iter().map(|record| record.and(Err(error.clone().into()))).collect(),
         };
         for outcome in outcomes {
@@ -183,7 +185,7 @@ mod tests {
         let body = Body::from_stream(stream::iter([Ok::<_, Infallible>(text)]).chain(stream::pending()));
         let path = TopicPath { cluster_id: "c".into(), topic_name: "t".into() };
         let (receipts, mut lines) = mpsc::channel(10);
-        run(&state, revoked, &path, &mut body.into_data_stream(), receipts, idle_timeout).await;
+        run(&state, revoked, &path, ProduceQuery::default(), &mut body.into_data_stream(), receipts, idle_timeout).await;
         std::iter::from_fn(|| String::from_utf8(lines.try_recv().ok()?).ok()).collect()
     }
 
