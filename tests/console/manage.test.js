@@ -170,11 +170,17 @@ describe("topics", () => {
     await done();
     await act("Send again…", { headers: "try=2" }, /with your headers/);
     await done();
+    await act("Send again…", { value: "one\n2\nthree" }, /with your value/);
+    await done();
     const lines = (await run("consume retries --from-beginning --until end -o json")).trim().split("\n");
     const parts = lines
       .map((line) => JSON.parse(line))
       .map(({ key_hex, value, headers }) => ({ key_hex, value, headers }));
-    assert.deepEqual(parts, [record, record, { ...record, headers: [{ name: "try", value: "2" }] }]);
+    const edits = [{}, {}, { headers: [{ name: "try", value: "2" }] }, { value: "one\r\n2\r\nthree" }];
+    assert.deepEqual(
+      parts,
+      edits.map((edit) => ({ ...record, ...edit })),
+    );
   });
 
   test("a dead letter is sent to its origin, and an edit keeps its binary headers", async (sandbox) => {
@@ -217,7 +223,7 @@ describe("topics", () => {
     const { run, go, createTopic } = await sharedCluster(sandbox);
     await createTopic("clicks", "-p 2");
     await createTopic("prices", "-c cleanup.policy=compact");
-    await run("groups reset-offsets billing --topic clicks --to-earliest --execute");
+    await run("groups reset-offsets billing --topic clicks --to-earliest --create --execute");
     expectFailedRequests(/actions\/preview$/);
     await go("/topics/clicks");
     await more();
@@ -275,7 +281,7 @@ describe("groups", () => {
   test("offsets are reset and restored, and the group is deleted", async (sandbox) => {
     const { run, go, createTopic } = await sharedCluster(sandbox);
     await createTopic("refunds");
-    await run("groups reset-offsets idle --topic refunds --to-earliest --execute");
+    await run("groups reset-offsets idle --topic refunds --to-earliest --create --execute");
     expectFailedRequests(/404 .*idle/);
     const committed = () => row("refunds-0").locator('[data-label="Committed offset"]');
     await go("/groups/idle");
@@ -299,7 +305,7 @@ describe("groups", () => {
     const { run, go, createTopic, prints, omits } = await sharedCluster(sandbox);
     await createTopic("trials");
     for (const group of ["trial-a", "trial-b"])
-      await run(`groups reset-offsets ${group} --topic trials --to-earliest --execute`);
+      await run(`groups reset-offsets ${group} --topic trials --to-earliest --create --execute`);
     consume(sandbox, "shop", "trials", "trial-c");
     await prints("groups describe trial-c", /Stable/);
     await go("/groups?filter=trial-&sort=Group");
@@ -320,7 +326,7 @@ describe("groups", () => {
   test("a group's offsets for one topic are deleted and restored", async (sandbox) => {
     const { run, go, createTopic, prints, omits } = await sharedCluster(sandbox);
     for (const topic of ["parcels", "returns"]) await createTopic(topic);
-    await run("groups reset-offsets shipping --topic parcels --topic returns --to-earliest --execute");
+    await run("groups reset-offsets shipping --topic parcels --topic returns --to-earliest --create --execute");
     await go("/groups/shipping");
     await press("Delete offsets…");
     await preview({ topic: "returns" }, /logbus groups delete-offsets shipping --topic returns/);
@@ -334,7 +340,7 @@ describe("groups", () => {
   test("a group is declared a job from its page, and that is undone", async (sandbox) => {
     const { run, go, createTopic, prints, omits } = await sharedCluster(sandbox);
     await createTopic("reports");
-    await run("groups reset-offsets nightly --topic reports --to-earliest --execute");
+    await run("groups reset-offsets nightly --topic reports --to-earliest --create --execute");
     await go("/groups/nightly");
     await press("Declare…");
     await preview({ role: "job", limit: "26h" }, /logbus groups declare nightly --job --limit 26h/);
@@ -349,7 +355,7 @@ describe("groups", () => {
   test("a stuck group is explained, with its record only for users who may read records", async (sandbox) => {
     const { run, go, createTopic } = await sharedCluster(sandbox);
     await createTopic("orders");
-    await run("groups reset-offsets unused --topic orders --to-earliest --execute");
+    await run("groups reset-offsets unused --topic orders --to-earliest --create --execute");
     const consumer = "consume orders -g poisoned --from-beginning -n 1 -X enable.auto.commit=false -C shop";
     for (let restart = 0; restart < 4; restart++) await sandbox.run(consumer);
     // A group is no longer stuck once its consumer has been gone for a while, so the restarts go on.

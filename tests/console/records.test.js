@@ -75,6 +75,8 @@ setUp(async (sandbox) => {
 
   const records = PAYMENTS.map(([time, value]) => `{"timestamp":${Date.parse(time)},"value":${value}}\n`);
   await run("produce payments --input-format json", records.join(""));
+  await run("topics create events --partitions 1");
+  await run("produce events", Array.from({ length: 5_000 }, (_, id) => `{"id":${id},"kind":${id % 8}}\n`).join(""));
   for (const [subject, schemaType, schema] of SCHEMAS) {
     await eventually(`${subject} is registered`, async () => {
       const headers = { "Content-Type": "application/json" };
@@ -85,7 +87,7 @@ setUp(async (sandbox) => {
   }
 
   daemon = await sandbox.admin("-C shop");
-  for (const topic of ["payments", "orders", "parcels", "invoices"])
+  for (const topic of ["payments", "orders", "parcels", "invoices", "events"])
     await eventually(`the daemon has polled ${topic}`, async () =>
       assert.ok((await fetch(`${daemon.url}/api/clusters/shop/topics/${topic}`)).ok),
     );
@@ -183,9 +185,9 @@ test("fields become columns that are kept in the link, with all their digits and
 test("the search compares fields exactly, and not those that are masked", async () => {
   await go("/topics/payments/records?from=earliest");
   await submit("Search the records", "amount>490");
-  await see("No matches");
-  await press("Compare the field");
   await shows(".record-offset", ["1", "2"]);
+  await submit("Search the records", "'amount>490'");
+  await see("No matches");
 
   for (const [search, offsets] of [
     ["field:id<=9007199254740992", ["0"]],
@@ -199,4 +201,35 @@ test("the search compares fields exactly, and not those that are masked", async 
   await submit("Search the records", "field:card!=1");
   await see("a mask hides the field");
   await shows(".record-offset", []);
+});
+
+test("an export has every match of a search, and the count is true", async () => {
+  await go("/topics/events/records?from=earliest&search=kind=0");
+  await see(/^50 found in/);
+
+  const lines = (await exported("Export JSON")).trim().split("\n");
+  const expected = Array.from({ length: 625 }, (_, index) => index * 8);
+  assert.deepEqual(
+    lines.map((line) => JSON.parse(line).offset),
+    expected,
+  );
+  await see("625 found in 5,000 records");
+  await assertSound("exported search");
+
+  await press("Show more");
+  await shows(".record-offset", expected.slice(0, 100).map(String));
+});
+
+test("a query reads a typed time in the chosen zone", async () => {
+  await go("/query");
+  await chooseZone("Asia/Tokyo");
+  for (const condition of [
+    "timestamp BETWEEN '2025-10-26 10:00' AND '2025-10-26 11:00'",
+    "timestamp = epoch_ms('2025-10-26 10:30')",
+  ]) {
+    await page.getByLabel("SQL statement").fill(`SELECT timestamp FROM payments WHERE ${condition}`);
+    await Promise.all([page.waitForResponse(/v3.*query/), press("Run")]);
+    await see("2025-10-26 10:30:00.000+09:00");
+  }
+  await assertSound("query in a zone");
 });

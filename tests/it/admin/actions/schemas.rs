@@ -95,6 +95,18 @@ fn an_edited_record_is_sent_again_with_its_own_schema() {
     let value = |record: &Value| (record["value"]["data"].clone(), record["value"]["schema"]["id"].clone());
     let expected = [1, 1, 2].map(|total| (json!(format!(r#"{{"total":{total}}}"#)), json!(1)));
     assert_eq!(Vec::from_iter(page["records"].as_array().unwrap().iter().map(value)), expected);
+
+    // A dead letter that has lost its schema gets the latest one of its origin.
+    console.apply(&json!({"type": "create_topic", "topic": "dlq", "partitions": 1}));
+    let headers = json!([{"name": "kafka_dlt-original-topic", "value": "orders"}]);
+    console.apply(&json!({"type": "produce", "topic": "dlq", "value": r#"{"total": "#, "headers": headers}));
+    let repair = |value: &str| {
+        json!({"type": "resend_record", "topic": "dlq", "partition": 0, "offset": 0, "to": "orders", "value": value})
+    };
+    assert!(console.refusal(&repair("still broken"), 400).contains("does not fit the schema of orders-value"));
+    console.apply(&repair(r#"{"total": 3}"#));
+    let page = get(&broker, "/api/clusters/local/topics/orders/records?from=3").json();
+    assert_eq!(page["records"][0]["value"]["schema"]["id"], 2, "{page}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use super::view;
 use crate::clusters::{Caller, ClusterContext};
 use crate::history::{MAX_SERIES, RETENTION_MS, Subject};
 use crate::{ApiResult, Problem};
+use logbus_model::Warning;
 use logbus_grants::{Privilege, Resource};
 use logbus_model::acl::Operation;
 use logbus_watch::events::Incident;
@@ -39,20 +40,18 @@ pub(super) async fn get_history(
     let recorder = &state.managed.recorder;
     let now = now_ms();
     if reads_hidden_topic(&state, &subject) {
-        let warning =
+        let missing =
             "The history of this group is not shown, because it includes topics that your grants do not cover.";
-        return Ok(Json(json!({"now": now, "series": {}, "warning": warning})));
+        return Ok(Json(json!({"now": now, "series": {}, "missing": missing})));
     }
     let history = recorder.history();
     let series = history.points(&subject, span_ms, now);
-    let warning = if series.is_empty() && history.is_full() {
-        Some(format!("There is no history for this, because the limit of {MAX_SERIES} series is reached."))
-    } else {
-        recorder
-            .save_error()
-            .map(|error| format!("A restart would lose this history, because it cannot be saved: {error}"))
-    };
-    Ok(Json(json!({"now": now, "series": series, "warning": warning})))
+    let missing = (series.is_empty() && history.is_full())
+        .then(|| format!("There is no history for this, because the limit of {MAX_SERIES} series is reached."));
+    let warning = recorder.save_error().map(|error| {
+        Warning::convenience(format!("A restart would lose this history, because it cannot be saved: {error}"))
+    });
+    Ok(Json(json!({"now": now, "series": series, "missing": missing, "warning": warning})))
 }
 
 /// Returns whether a group's recorded totals would differ from those that the caller sees.

@@ -2,10 +2,14 @@
 
 import { request } from "./api.js";
 import { redraw } from "./context.js";
+import { timeZone, UTC } from "./time-zone.js";
 
 /** @import { ApiError } from "./api.js" */
 /** @import { Context } from "./context.js" */
 /** @import { QueryResult } from "./types" */
+
+/** A literal that may be a time without a zone. */
+const LOCAL_LITERAL = /'(?:\d{4}[-/]\d\d[-/]\d\d|today|yesterday|\d\d?:\d\d)[\dT :.]*(?:[ap]m)?'/i;
 
 /** One run of a statement. It redraws the page when it ends. */
 export class Query {
@@ -24,7 +28,9 @@ export class Query {
   constructor(context, statement, { allowsPartial = false, maxRows } = {}) {
     this.statement = statement;
     this.allowsPartial = allowsPartial;
-    const body = { statement, allow_partial: allowsPartial, max_rows: maxRows };
+    /** The zone of the statement's times, if it matters. */
+    this.zone = timeZone() !== UTC && LOCAL_LITERAL.test(statement) ? timeZone() : undefined;
+    const body = { statement, allow_partial: allowsPartial, max_rows: maxRows, time_zone: this.zone };
     const parse = (/** @type {string} */ text) => ({ ...JSON.parse(text), rows: rawRows(text) });
     request(context.restUrl("query"), { body, parse, signal: this.#abort.signal })
       .then((result) => Object.assign(this, { result }))

@@ -7,8 +7,13 @@ import { redraw } from "./context.js";
 /** @import { KafkaRecord, RecordPage } from "./types" */
 
 const PAGE_SIZE = 50;
-/** Maximum number of records on the page. Beyond it, the ones that were loaded first are dropped. */
-const MAX_RECORDS = 500;
+/** Maximum number of records in a response. */
+const MAX_PAGE_SIZE = 1_000;
+/** The number of latest records that a live view keeps. */
+const MAX_LIVE_RECORDS = 500;
+/** The limits of an export, which the browser holds in memory. */
+const MAX_EXPORT_RECORDS = 100_000;
+const MAX_EXPORT_CHARACTERS = 100_000_000;
 const LIVE_INTERVAL_MS = 1_000;
 
 /** The records that were read from one position. */
@@ -21,11 +26,18 @@ export class Reader {
   error;
   /** @type {Set<KafkaRecord>} */
   open = new Set();
-  /** @type {Set<string>} The reasons why records could not be decoded. */
+  /** @type {Set<string>} The reasons why records are shown undecoded, or why there are none. */
   warnings = new Set();
   /** The number of records that were examined. */
   scanned = 0;
-  isLoading = false;
+  /** The number of records to list. An export loads more. */
+  listed = PAGE_SIZE;
+  /** The number of records to load. */
+  #wanted = PAGE_SIZE;
+  /** The size of the loaded keys, values and headers. */
+  #characters = 0;
+  /** @type {Promise<void> | undefined} */
+  #loading;
   /** Whether the user has stopped the search or paused the live view. */
   isPaused = false;
   isClosed = false;
@@ -42,39 +54,81 @@ export class Reader {
     this.load();
   }
 
-  /** Loads the next page. A search takes many short requests, so its matches appear as they are found. */
-  async load() {
-    if (this.isLoading) return;
-    const isLive = this.from === "live";
-    [this.isLoading, this.isPaused] = [true, isLive && this.isPaused];
-    let wanted = isLive ? MAX_RECORDS : PAGE_SIZE;
+  get isLive() {
+    return this.from === "live";
+  }
+
+  get isLoading() {
+    return Boolean(this.#loading);
+  }
+
+  /** The records to list. */
+  get rows() {
+    return this.isLive ? this.records : this.records.slice(0, this.listed);
+  }
+
+  /** Whether the read has reached its end, and has left nothing out. */
+  get isComplete() {
+    return this.page?.has_more === false && !this.page.missing.length;
+  }
+
+  /** Lists another page of records. */
+  showMore() {
+    this.listed = this.rows.length + PAGE_SIZE;
+    this.#wanted = this.listed;
+    if (this.records.length < this.listed && this.page?.has_more) this.load();
+    else redraw();
+  }
+
+  /** Loads the remaining records, until the user stops it or an export would be too large. */
+  async loadAll() {
+    this.#wanted = MAX_EXPORT_RECORDS;
+    if (this.page?.has_more && this.records.length < this.#wanted) await this.load();
+  }
+
+  load() {
+    this.#loading ??= this.#readPages().then(() => {
+      this.#loading = undefined;
+      const isBehind = this.search && this.page?.has_more && !this.error;
+      if (this.isLive) setTimeout(() => this.follow(), isBehind ? 0 : LIVE_INTERVAL_MS);
+      redraw();
+    });
+    return this.#loading;
+  }
+
+  /** A search takes many short requests, so its matches appear as they are found. */
+  async #readPages() {
+    this.isPaused &&= this.isLive;
+    const before = this.records.length;
     try {
       do {
         // The first call comes from within a drawing, which must finish first.
         queueMicrotask(redraw);
-        wanted -= await this.readPage(wanted);
-      } while (this.search && !isLive && wanted > 0 && this.page?.has_more && !this.isPaused && !this.isClosed);
+        await this.#readPage();
+      } while (this.#wantsMore() && (this.search || this.records.length === before));
     } catch (error) {
       this.error = /** @type {ApiError} */ (error);
     }
-    this.isLoading = false;
-    if (isLive)
-      setTimeout(() => this.follow(), this.search && this.page?.has_more && !this.error ? 0 : LIVE_INTERVAL_MS);
-    redraw();
   }
 
-  /** @param {number} limit */
-  async readPage(limit) {
+  #wantsMore() {
+    const hasRoom = this.records.length < this.#wanted && this.#characters < MAX_EXPORT_CHARACTERS;
+    return hasRoom && this.page?.has_more && !this.isLive && !this.isPaused && !this.isClosed;
+  }
+
+  async #readPage() {
     const position = this.page?.cursor ? { cursor: this.page.cursor } : { from: this.from };
+    const limit = this.isLive ? MAX_LIVE_RECORDS : Math.min(this.#wanted - this.records.length, MAX_PAGE_SIZE);
     /** @type {RecordPage} */
     const page = await request(this.url({ ...position, limit, search: this.search || undefined }));
-    this.records =
-      this.from === "live"
-        ? [...page.records.toReversed(), ...this.records].slice(0, MAX_RECORDS)
-        : [...this.records, ...page.records].slice(-MAX_RECORDS);
-    [this.page, this.error, this.scanned] = [page, undefined, this.scanned + page.scanned];
+
+    if (this.isLive) this.records = [...page.records.toReversed(), ...this.records].slice(0, MAX_LIVE_RECORDS);
+    else this.records.push(...page.records);
+    this.#characters += JSON.stringify(page.records).length;
+    this.page = page;
+    this.error = undefined;
+    this.scanned += page.scanned;
     if (!this.warnings.size) this.warnings = new Set(page.warnings);
-    return page.records.length;
   }
 
   follow() {

@@ -23,7 +23,8 @@ export interface Points {
 export interface History {
   now: number;
   series: Record<string, Points | undefined>;
-  warning: string | null;
+  missing: string | null;
+  warning?: string | null;
 }
 
 export interface Problem {

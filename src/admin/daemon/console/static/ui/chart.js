@@ -162,7 +162,11 @@ export function charts(context, subject, list, more) {
     "div.history",
     null,
     h("div.section-header", null, h("span.muted", null, `History (${timeZone()})`), choice),
-    h("div.slot", null, history.data?.warning && notice("warn", history.data.warning)),
+    h(
+      "div.slot",
+      null,
+      [history.data?.missing, history.data?.warning].map((text) => text && notice("warn", text)),
+    ),
     h(
       "div.charts",
       null,

@@ -104,6 +104,9 @@ export function addPartitions({ name, partitions }) {
   };
 }
 
+const TRIM_BY_TIME =
+  "Each partition is deleted up to its first record at or after this time. Older records behind that one stay.";
+
 /**
  * @param {string} topic
  * @returns {Form}
@@ -120,7 +123,7 @@ export function deleteRecords(topic) {
     fields: [
       PARTITIONS,
       { name: "to", label: "Delete", options: targets },
-      TIME,
+      { ...TIME, footer: () => h("p.muted", null, TRIM_BY_TIME) },
       { ...OFFSET, help: "The record at this offset is the first one that stays." },
     ],
     toAction: ({ partitions, to, time, offset }) => ({
@@ -315,6 +318,18 @@ function fitsLine({ name, value }) {
 }
 
 /**
+ * Gives edited text the line ends of its original, which a text area has replaced with LF.
+ * @param {string} edited
+ * @param {string} original
+ */
+function withLineEnds(edited, original) {
+  const lineEnd = /\r\n|\r|\n/g;
+  const ends = original.match(lineEnd) ?? [];
+  let index = 0;
+  return edited.replace(lineEnd, () => ends[index++] ?? ends.at(-1) ?? "\n");
+}
+
+/**
  * Returns the field that chooses between the origin of a dead letter and its own topic.
  * @param {string} topic
  * @param {string} origin
@@ -363,7 +378,7 @@ export function resend(topic, record, hasMask) {
     {
       name: "key",
       label: "Key",
-      type: shown.key?.includes("\n") ? "lines" : "text",
+      type: /[\r\n]/.test(shown.key ?? "") ? "lines" : "text",
       value: shown.key,
       help: "A new key selects its own partition.",
     },
@@ -386,8 +401,10 @@ export function resend(topic, record, hasMask) {
     note: fixed.length ? `Sent unchanged (${reason}): ${fixed.join(", ")}.` : undefined,
     fields: origin && origin !== topic ? [destination(topic, origin), ...editable] : editable,
     toAction: (values) => {
-      const isEdited = (/** @type {string} */ name) => values[name] !== shown[name];
-      const edit = (/** @type {string} */ part) => (isEdited(part) ? values[part] : undefined);
+      const edit = (/** @type {string} */ part) => {
+        const text = values[part] && withLineEnds(values[part], shown[part] ?? "");
+        return text === shown[part] ? undefined : text;
+      };
       const headers = () => pairs("Headers", values.headers).map(([name, value]) => ({ name, value }));
       return {
         type: "resend_record",
@@ -397,7 +414,7 @@ export function resend(topic, record, hasMask) {
         to: values.to,
         key: edit("key"),
         value: edit("value"),
-        headers: isEdited("headers") ? headers() : undefined,
+        headers: values.headers === shown.headers ? undefined : headers(),
         kept_headers: kept.map((header) => record.headers.indexOf(header)),
       };
     },

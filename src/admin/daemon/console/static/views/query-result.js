@@ -107,7 +107,7 @@ function resultContent(context, result) {
     h(
       "div.slot",
       null,
-      summary.missing.length > 0 && notice("warn", `The result is partial. It lacks:\n${summary.missing.join("\n")}`),
+      summary.missing.length > 0 && notice("warn", `The result is partial:\n${summary.missing.join("\n")}`),
       isTruncated && notice("warn", truncated),
       summary.warnings.map((warning) => notice("warn", capitalized(warning))),
     ),
@@ -148,7 +148,7 @@ export function queryOutcome(context, query) {
     h(
       "div.query-command",
       null,
-      muted("Equivalent command"),
+      muted(query.zone ? `Equivalent command, once its times have the offset of ${query.zone}` : "Equivalent command"),
       command(sqlCommand(context, query.statement, query.allowsPartial)),
     ),
   );

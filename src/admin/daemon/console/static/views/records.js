@@ -34,11 +34,14 @@ const KEY_FORMATS = [
 let reader;
 /** The reason why the last typed position or search was not sent. */
 let inputError = "";
+/** What the last export lacks. */
+let exportNote = "";
 
 function closeReader() {
   if (reader) reader.isClosed = true;
   reader = undefined;
   inputError = "";
+  exportNote = "";
 }
 addEventListener("hashchange", closeReader);
 
@@ -47,8 +50,6 @@ const SEARCH_WORD = /(?:[^\s"']*[:=<>])?(?:"[^"]*"|'[^']*')|\S+/g;
 /** A day and a time after `from:` or `until:`. Without quotes, all but the day would be text to find. */
 const UNQUOTED_TIME =
   /((?:^|\s)(?:from|until):)((?:\d{4}[-/]\d\d[-/]\d\d|today|yesterday) +\d\d?:\d\d\S*(?: +(?:[ap]m|UTC|GMT|[+-]\d\d:?\d\d)(?!\S))*)/gi;
-/** A word that looks like a comparison, but is text to find because it lacks `field:`. */
-const BARE_COMPARISON = /^[a-z_$][\w.$[\]*-]*(?:[<>!]=|[<>])[^<>=]+$/i;
 
 /**
  * Adds the offset to the times after `from:` and `until:`.
@@ -218,6 +219,33 @@ function row(context, topic, source, record) {
   );
 }
 
+/** @param {Reader} source */
+function exportsMatches(source) {
+  return Boolean(source.search) && !source.isLive;
+}
+
+/**
+ * Saves every match of a search, or else the listed records. The file's name says if it lacks any.
+ * @param {string} topic
+ * @param {Reader} source
+ * @param {string} extension
+ * @param {typeof toCsv} encode
+ */
+async function exportRecords(topic, source, extension, encode) {
+  if (exportsMatches(source)) await source.loadAll();
+  if (source.isClosed) return;
+
+  const isPartial = exportsMatches(source) ? !source.isComplete : Boolean(source.page?.missing.length);
+  download(`${topic}${isPartial ? ".partial" : ""}.${extension}`, encode(topic, source.records));
+
+  const hasUnread = exportsMatches(source) && source.page?.has_more;
+  const lacking = hasUnread
+    ? `about ${plural(source.page?.remaining ?? 0, "record")} were not searched. For any number, use logbus consume`
+    : "the read left some out";
+  exportNote = isPartial ? `The export has only ${plural(source.records.length, "record")}, because ${lacking}.` : "";
+  redraw();
+}
+
 /**
  * @param {Context} context
  * @param {TopicDetails} details
@@ -240,7 +268,7 @@ function controls(context, { topic, partitions }, source) {
     "aria-label": "Start at an offset or a time",
   };
   const save = (/** @type {string} */ extension, /** @type {typeof toCsv} */ encode) => () =>
-    download(`${topic.name}.${extension}`, encode(topic.name, source.records));
+    exportRecords(topic.name, source, extension, encode);
   return h(
     "div.toolbar",
     null,
@@ -269,7 +297,7 @@ function controls(context, { topic, partitions }, source) {
     ),
     h("span.spacer"),
     source.records.length > 0 && [
-      muted("Export"),
+      muted(exportsMatches(source) ? "Export all matches" : `Export these ${exact(source.records.length)}`),
       button("JSON", save("jsonl", toJsonLines), "small", "Export JSON"),
       button("CSV", save("csv", toCsv), "small", "Export CSV"),
     ],
@@ -308,7 +336,7 @@ function searchForm(context, { search }) {
     name: "search",
     value: fromLink(search, searchWithOffsets),
     type: "search",
-    placeholder: "Find text, or key:K  header:NAME=V  field:PATH=V  field:PATH>N  grep:REGEX  from:-1h  until:-5m",
+    placeholder: "Find text, or amount>490  key:K  header:NAME=V  grep:REGEX  from:-1h  until:-5m  read:uncommitted",
     "aria-label": "Search the records",
     spellcheck: "false",
   };
@@ -333,28 +361,6 @@ function searchBound(name) {
     return [...others, `${name}:${time}`].join(" ");
   };
   return [capitalized(name), edit];
-}
-
-/**
- * Offers to compare fields if the search has a word such as `amount>490`.
- * @param {Context} context
- * @param {string} search
- */
-function comparisonHint(context, search) {
-  const compared = search.replace(SEARCH_WORD, (word) => (BARE_COMPARISON.test(word) ? `field:${word}` : word));
-  const compare = () => {
-    closeReader();
-    context.setQuery({ search: compared });
-  };
-  return (
-    compared !== search &&
-    h(
-      "div.live",
-      null,
-      h("span", null, "Without ", h("code", null, "field:"), " in front, a comparison is searched as text."),
-      button("Compare the field", compare, "small"),
-    )
-  );
 }
 
 /** @param {Reader} source */
@@ -419,7 +425,8 @@ export function recordBrowser(context, details) {
     });
   reader ??= new Reader(url, context.query.get("from") || "newest", context.query.get("search") ?? "");
   const source = reader;
-  const { records, page, error, from, search, isLoading } = source;
+  const { rows: records, page, error, from, search, isLoading } = source;
+  const hasUnlisted = records.length < source.records.length;
   const columns = chosenColumns(context);
   const heading = h(
     "div.record.record-heading",
@@ -431,21 +438,18 @@ export function recordBrowser(context, details) {
   const nothing = empty(
     from === "live"
       ? "Waiting for records"
-      : page?.missing.length
+      : page?.missing.length && !source.scanned
         ? "No records could be read"
         : search
           ? `No matches${page?.has_more ? " so far" : ""}`
           : "No records at this position",
   );
+  const nextPage = search ? "Continue the search" : from === "newest" ? "Load older records" : "Load newer records";
   const more =
     from !== "live" &&
-    page?.has_more &&
+    (page?.has_more || hasUnlisted) &&
     !(search && isLoading) &&
-    button(
-      search ? "Continue the search" : from === "newest" ? "Load older records" : "Load newer records",
-      () => source.load(),
-      "small",
-    );
+    button(hasUnlisted ? "Show more" : nextPage, () => source.showMore(), "small");
   return h(
     "div.card.records",
     { class: timeZone() === UTC ? "" : "has-offset" },
@@ -459,7 +463,7 @@ export function recordBrowser(context, details) {
       columnMenu(context, records),
     ),
     h("div.slot", { role: "alert" }, inputError && notice("fail", capitalized(inputError))),
-    h("div.slot", null, comparisonHint(context, search)),
+    h("div.slot", { role: "status" }, exportNote && notice("warn", exportNote)),
     h("div.slot", null, from === "live" ? liveStatus(source) : search && (page || !error) && searchStatus(source)),
     h(
       "div.slot",
