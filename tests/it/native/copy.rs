@@ -77,13 +77,13 @@ fn a_copy_applies_filters_and_the_rate_limit() {
     let keyed = counts(&done(&broker, "copy from keyed --key-regex ^k[12]$ -o json"));
     assert_eq!((&keyed["copied"], &keyed["filtered"]), (&22.into(), &418.into()));
     assert_eq!(counts(&done(&broker, "copy from headed --header error=timeout -o json"))["copied"], 40);
-    assert_eq!(counts(&done(&broker, "copy from headed --header error=other -o json"))["copied"], 0);
-    assert_eq!(counts(&done(&broker, "copy from headed --until -1h -o json"))["copied"], 0);
+    assert_eq!(counts(&done(&broker, "copy from headed --header error=other --append -o json"))["copied"], 0);
+    assert_eq!(counts(&done(&broker, "copy from headed --until -1h --append -o json"))["copied"], 0);
     assert_eq!(counts(&done(&broker, "copy from few -n 7 -o json"))["copied"], 7);
     assert_eq!(content(&broker, "few").len(), 7);
     let slow = counts(&done(&broker, "copy from slow -n 50 --rate 100 -o json"));
     assert!(slow["took_ms"].as_i64().unwrap() >= 450, "{slow}");
-    let dry = done(&broker, "copy from slow --dry-run");
+    let dry = done(&broker, "copy from slow --append --dry-run");
     assert!(dry.out.starts_with("would copy 440 records"), "{}", dry.out);
     assert_eq!(content(&broker, "slow").len(), 50);
 }
@@ -154,7 +154,7 @@ fn redrive_sends_a_dead_letter_equal_to_its_original_and_skips_expired_ones() {
     let again = |count: usize| {
         let round = format!("round={count}");
         fill(&broker, "orders", count, &["-H", "kafka_dlt-original-topic=orders", "-H", &round]);
-        done(&broker, &format!("copy orders dead --header {round}"));
+        done(&broker, &format!("copy orders dead --header {round} --append"));
     };
     again(5);
     assert_eq!(counts(&done(&broker, "redrive dead -o json"))["copied"], 5);

@@ -78,15 +78,14 @@ fn check_commands_report_an_open_transaction(bootstrap: &str) {
     let _open = held_topic(bootstrap, 990);
     TestClient::connect(bootstrap).create("u", 1, &[]);
     let directory = tempfile::tempdir().unwrap();
-    let backup = format!("backup create {} --topic t", directory.path().join("backup").display());
-    // A backup fails only when the transaction holds back its second run.
-    assert!(exits(0, bootstrap, &backup).err.contains(HELD));
+    let backup = format!("backup create {} --topic t --timeout 5s", directory.path().join("backup").display());
     std::thread::scope(|scope| {
         for (line, code, out) in [
             ("sql -o name -- SELECT count(*) FROM t", 4, "10\n"),
-            ("consume t --read-committed --grep v999", 4, ""),
-            ("consume t --read-committed --from 9 --until end", 4, "v9\n"),
-            ("copy t u", 4, "copied 10 records"),
+            ("consume t --grep v999", 4, ""),
+            ("consume t --from 9 --idle 100ms", 4, "v9\n"),
+            ("consume t --from 9 --until end", 4, "v9\n"),
+            ("copy t u --append", 4, "copied 10 records"),
             ("redrive t u", 4, "copied 10 records"),
             (&backup, 4, ""),
         ] {
@@ -100,9 +99,9 @@ fn check_commands_report_an_open_transaction(bootstrap: &str) {
             "sql -- SELECT count(*) FROM t WHERE offset < 10",
             "sql -- SELECT * FROM t LIMIT 3",
             "sql -- DESCRIBE t",
-            "consume t --grep v999",
-            "consume t --read-committed --grep v -n 2",
-            "copy t u --limit 2",
+            "consume t --read-uncommitted --grep v999",
+            "consume t --grep v -n 2",
+            "copy t u --append --limit 2",
         ] {
             scope.spawn(move || assert!(!exits(0, bootstrap, line).err.contains("transaction"), "{line}"));
         }
@@ -192,7 +191,7 @@ fn a_last_copy_commits_no_group_until_it_is_whole() {
     let (old, new, directory) = (Broker::start(), Broker::start(), tempfile::tempdir().unwrap());
     let (from, to) = (old.bootstrap(), new.bootstrap());
     let mut open = held_topic(&from, 990);
-    exits(0, &from, "groups reset-offsets g --topic t --to-offset 5 --execute");
+    exits(0, &from, "groups reset-offsets g --topic t --to-offset 5 --create --execute");
     let state = directory.path().join("state");
     let copy = format!(
         "copy t t --to-bootstrap-server {to} --create-topics --translate-offsets -o json --state {}",
@@ -222,9 +221,8 @@ fn offsets_that_were_deleted_before_a_read_are_reported() {
         assert!(ran.err.contains(deleted), "{line}: {}", ran.err);
     }
     for until in ["--until end", "--until 10", "-n 3"] {
-        let ran = exits(0, &bootstrap, &format!("consume t --from 2 {until}"));
-        let is_reported = ran.err.contains("offset 2 was deleted, so the read starts later: t-0 at 7");
-        assert!(is_reported && ran.out.lines().count() == 3, "{until}: {}{}", ran.out, ran.err);
+        let ran = exits(4, &bootstrap, &format!("consume t --from 2 {until}"));
+        assert!(ran.err.contains(deleted) && ran.out.lines().count() == 3, "{until}: {}{}", ran.out, ran.err);
     }
     assert!(page(&broker, "from=2")["missing"][0].as_str().unwrap().starts_with(deleted));
     // The log starts within a compressed batch.

@@ -185,7 +185,7 @@ fn a_copy_reads_from_a_read_only_cluster_and_obeys_the_destination_profile() {
     for (same, profile) in [
         ("copies".to_owned(), "prod"),
         (format!("copies --to-bootstrap-server {}", from.bootstrap()), "prod"),
-        ("copies --to-profile archive".to_owned(), "archive"),
+        ("copies --to-profile archive --append".to_owned(), "archive"),
     ] {
         let refused = copied(&same);
         assert!(

@@ -58,8 +58,8 @@ class Bed:
         expect(done.returncode == code, f"`{words}` exited with {done.returncode}: {done.stderr}")
         return done
 
-    def data(self, words: str) -> Any:
-        return json.loads(self.run(f"{words} -o json").stdout)["data"]
+    def data(self, words: str, code: int = 0) -> Any:
+        return json.loads(self.run(f"{words} -o json", code).stdout)["data"]
 
     def fails(self, words: str, text: str, env: Mapping[str, str] | None = None) -> str:
         error = self.run(words, 1, env).stderr
@@ -92,7 +92,7 @@ class Bed:
     def wait_for_checkpoint(self, name: str) -> None:
         wait_until("the backup has a data file", lambda: self.data_files(name))
         command = f"backup list {self.store.url(name)}"
-        wait_until("the backup has a checkpoint", lambda: self.data(command)["topics"][0]["records"])
+        wait_until("the backup has a checkpoint", lambda: self.data(command, 4)["topics"][0]["records"])
 
     def expect_restores(self, name: str, values: list[str]) -> None:
         """Checks that the backup has exactly these values, and that the bucket has nothing else."""

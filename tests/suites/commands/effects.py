@@ -3,7 +3,7 @@
 import re
 from typing import Any
 
-from .state import Key, State
+from .state import TOPIC, Key, State
 
 Difference = dict[Key, tuple[Any, Any]]
 
@@ -47,12 +47,27 @@ def losses(changes: Difference, before: State) -> set[str]:
     return found
 
 
+def permanent(changes: Difference) -> Difference:
+    """Returns the changes that no command can revert: added partitions, and a password or a token that is gone."""
+    return {
+        key: (old, new)
+        for key, (old, new) in changes.items()
+        if old is not None and (key.kind in ("partitions", "credential") or (key.kind == "token" and new is None))
+    }
+
+
 def damage_to_coordinators(changes: Difference) -> Difference:
     return {
         key: change
         for key, change in changes.items()
-        if key.name.startswith("__") and key.name not in ("__logbus_failover", "__logbus_groups") and key.kind in ("partitions", "start")
+        if key.name.startswith("__") and key.name not in ("__logbus_failover", "__logbus_groups", "__logbus_progress") and key.kind in ("partitions", "start")
     }
+
+
+def outside(changes: Difference, prefixes: tuple[str, ...]) -> Difference:
+    """Returns the changes to topics whose names have none of these prefixes."""
+    of_topics = (key for key in changes if key.kind == "partitions" or (key.kind == "config" and key.detail[0] == TOPIC))
+    return {key: changes[key] for key in of_topics if not key.name.startswith(prefixes)}
 
 
 def unannounced(changes: Difference, preview: str) -> Difference:
@@ -69,7 +84,7 @@ def unannounced(changes: Difference, preview: str) -> Difference:
             return "__transaction_state" in deleted
         return key.kind in PLACEMENT or (key.kind == "offset" and (is_erased or key.detail[0] in deleted))
 
-    named = (key for key in changes if key.name in preview or key.name.startswith(("logbus-redrive-", "logbus-standby", "__logbus_failover", "__logbus_groups")) or follows(key))
+    named = (key for key in changes if key.name in preview or key.name.startswith(("logbus-redrive-", "logbus-standby", "__logbus_failover", "__logbus_groups", "__logbus_progress")) or follows(key))
     return {key: changes[key] for key in changes.keys() - set(named)}
 
 

@@ -84,8 +84,7 @@ class Mirror:
         standby.send_signal(signal.SIGTERM)
         code = standby.wait(TIMEOUT_S)
         log(f"the standby stopped in {time.monotonic() - started:.1f} s, with exit code {code}")
-        # A standby never finishes, so it ends like any interrupted copy.
-        expect(f"exit code of the standby, after\n{self.standby_log.read_text()}", code, EXIT_PARTIAL)
+        expect(f"exit code of the standby, after\n{self.standby_log.read_text()}", code, 0)
 
     def codecs(self, topic: str) -> set[str]:
         """Returns the codecs of the batches in the broker's segment files."""

@@ -2,14 +2,12 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::{BROKER_CONFIG, Cli};
 use crate::support::harness::{Broker, repository, wait_until};
 
-const DELETED_KEYS: &str = "may bring back deleted keys";
 
 /// Runs a test on a broker that has 4 records in the two partitions of `orders`, and 2 in `audit`.
 pub(super) fn with_two_topics(test: impl FnOnce(&Cli<'_>)) {
@@ -34,7 +32,9 @@ impl Cli<'_> {
 
     /// Returns a field of each topic in a backup.
     fn listed(&self, backup: &str, field: &str) -> Value {
-        let listed = self.json(&format!("backup list {backup}"));
+        let ran = self.run(&format!("backup list {backup} -o json"));
+        let listed = serde_json::from_str::<Value>(&ran.out).unwrap()["data"].take();
+        assert_eq!(ran.code, if listed["complete"] == true { 0 } else { 4 }, "{ran:?}");
         listed["topics"].as_array().unwrap().iter().map(|topic| topic[field].clone()).collect()
     }
 }
@@ -47,9 +47,9 @@ fn a_run_for_another_topic_does_not_finish_an_interrupted_one() {
         drop(killed);
         let unfinished = "the backup of topic orders did not finish";
         cli.expect(0, "backup create saved --topic audit", unfinished);
-        assert!(cli.done("backup list saved").contains("INCOMPLETE backup"));
+        assert!(cli.run("backup list saved").out.contains("INCOMPLETE backup"));
         assert_eq!(cli.listed("saved", "complete"), json!([true, false]));
-        cli.expect(0, "backup list saved", unfinished);
+        cli.expect(4, "backup list saved", unfinished);
         cli.expect(5, "backup verify saved", unfinished);
         cli.expect(0, "backup prune saved --keep 1d", unfinished);
         assert_eq!(cli.json("backup prune saved --keep 1d")["topics"][1]["kept_by"], "no finished run");
@@ -62,26 +62,6 @@ fn a_run_for_another_topic_does_not_finish_an_interrupted_one() {
         assert_eq!(cli.listed("saved", "stale"), json!([true, false]));
         cli.done("backup create saved");
         assert_eq!(cli.expect(0, "backup verify saved", ""), "");
-    });
-}
-
-#[test]
-fn a_run_for_another_topic_does_not_hide_that_tombstones_may_be_missing() {
-    with_two_topics(|cli| {
-        cli.done("topics create prices -p 1 -c cleanup.policy=compact -c delete.retention.ms=1500");
-        cli.produce("prices -k :", "a:1\n");
-        assert!(!cli.expect(0, "backup create saved", "").contains(DELETED_KEYS));
-        cli.produce("prices -k :", "a:2\n");
-        std::thread::sleep(Duration::from_millis(1_501));
-        cli.done("backup create saved --topic audit");
-        cli.expect(0, "backup list saved", DELETED_KEYS);
-        cli.expect(0, "backup create saved --topic prices", DELETED_KEYS);
-        // No later run can add a tombstone that is gone.
-        cli.done("backup create saved");
-        for words in ["list saved", "verify saved", "restore saved --topic prices --rename *=new.*"] {
-            cli.expect(0, &format!("backup {words}"), DELETED_KEYS);
-        }
-        assert!(!cli.expect(0, "backup restore saved --topic audit --rename *=new.*", "").contains(DELETED_KEYS));
     });
 }
 

@@ -26,7 +26,6 @@ const TOMBSTONE_RETENTION_MS: i64 = 300;
 const TOPICS: [(&str, usize, Option<i64>); 4] =
     [("orders", 2, Some(DAY_MS)), ("clicks", 1, Some(200)), ("prices", 1, None), ("audit", 1, Some(DAY_MS))];
 const GROUPS: [&str; 2] = ["billing", "search"];
-const DELETED_KEYS: &str = "may bring back deleted keys";
 /// What must have taken effect in a set of histories.
 const EFFECTS: [&str; 22] = [
     "produce",
@@ -240,13 +239,9 @@ impl Model {
     }
 
     fn back_up(&mut self) {
-        let ((options, names), started_ms) = (self.select(self.names()), now_ms());
+        let (options, names) = self.select(self.names());
         let ran = self.run(&format!("backup create b{options} --no-schemas"));
         assert_eq!(ran.code, 0, "{ran:?}");
-        for topic in names.iter().map(|name| &self.topics[name]).filter(|topic| topic.retention_ms.is_none()) {
-            let is_late = topic.saved.as_ref().is_some_and(|last| started_ms - last.exited_ms > TOMBSTONE_RETENTION_MS);
-            assert!(!is_late || ran.err.contains(DELETED_KEYS), "no warning about deleted keys: {ran:?}");
-        }
         self.record_run(&names, true);
         self.check_list();
         self.count(match options.split(' ').nth(1) {
@@ -305,7 +300,9 @@ impl Model {
             while at < file["bytes"].as_u64().unwrap() as usize {
                 let end = at + 8 + u32::from_be_bytes(bytes[at..at + 4].try_into().unwrap()) as usize;
                 let topic = &bytes[at + 11..][..usize::from(bytes[at + 10])];
-                frames.push((path.clone(), at..end, *self.topics.keys().find(|t| t.as_bytes() == topic).unwrap()));
+                let topic = *self.topics.keys().find(|t| t.as_bytes() == topic).unwrap();
+                // A topic that has started over no longer needs its earlier frames.
+                frames.extend(file["renamed"][topic].is_null().then(|| (path.clone(), at..end, topic)));
                 at = end;
             }
         }
@@ -353,7 +350,8 @@ impl Model {
         let (options, names) = self.select(self.saved_names());
         self.restore(&options, &names, false);
         let ran = self.run("backup verify b");
-        let is_named_rightly = |name: &&str| ran.err.contains(name) == damaged.contains(name);
+        let named = ran.err.replace("prices-replaced", "");
+        let is_named_rightly = |name: &&str| named.contains(name) == damaged.contains(name);
         assert!(ran.code == 1 && self.saved_names().iter().all(is_named_rightly), "wrong verdict on damage: {ran:?}");
 
         fs::write(path, intact).unwrap();
@@ -374,7 +372,7 @@ impl Model {
     fn check_list(&mut self) -> (CommandResult, Vec<String>) {
         let listed = self.run("backup list b -o json");
         let (summary, mut lacking) = (data(&listed), Vec::new());
-        for row in summary["topics"].as_array().unwrap() {
+        for row in summary["topics"].as_array().unwrap().iter().filter(|row| row["superseded"] != true) {
             let name = row["topic"].as_str().unwrap();
             let [records, pruned] = ["records", "pruned_records"].map(|field| row[field].as_u64().unwrap() as usize);
             let (topic, produced) = (&self.topics[name], self.saved(name).ends.iter().sum::<usize>());
@@ -392,7 +390,7 @@ impl Model {
     fn check_verdicts(&mut self) -> bool {
         let ((listed, lacking), verified) = (self.check_list(), self.run("backup verify b"));
         let (is_complete, names) = (data(&listed)["complete"] == true, self.saved_names());
-        assert_eq!((listed.code, verified.code), (0, if is_complete { 0 } else { 5 }), "{listed:?} {verified:?}");
+        assert_eq!((listed.code, verified.code), if is_complete { (0, 0) } else { (4, 5) }, "{listed:?} {verified:?}");
         assert!(is_complete || names.iter().any(|name| !self.saved(name).has_finished), "{verified:?}");
         for ran in [listed, verified] {
             assert!(lacking.iter().all(|name| ran.err.contains(name)), "{lacking:?} are not all named: {ran:?}");
@@ -458,9 +456,7 @@ impl Model {
                 assert!(start <= topic.expired[partition], "{found}");
                 assert!(may_be_partial || start + offsets.len() == log.len(), "{found}");
             } else if !may_be_partial {
-                let (expected, mut actual) = (table(log), table(records));
-                actual.retain(|key, _| expected.contains_key(key) || !ran.err.contains(DELETED_KEYS));
-                assert_eq!(actual, expected, "{found}");
+                assert_eq!(table(records), table(log), "{found}");
             }
             for (group, committed) in saved.groups.iter().filter(|_| partition == 0) {
                 let consumed = offsets.iter().filter(|offset| *offset < committed).count() as i64;

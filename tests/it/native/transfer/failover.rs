@@ -60,7 +60,7 @@ fn a_group_is_not_moved_across_records_of_another_producer() {
     drop(standby);
     source.expect(4, LAST_COPY, "it would skip records that another producer wrote");
     // The standby's machine is lost too.
-    source.expect(4, "copy * * @TO --state other --translate-offsets", "it would skip records");
+    source.expect(4, "copy * * @TO --state other --translate-offsets --append", "it would skip records");
     assert_eq!(offsets(), [Some(10); 2]);
 }
 
@@ -135,20 +135,21 @@ fn a_standby_follows_subjects_and_levels_and_a_bad_subject_stops_no_topic() {
 #[test]
 fn a_standby_that_falls_behind_the_cleaner_says_so_until_the_last_copy() {
     let (source, destination) = sides([&[], &[]]);
-    source.done("topics create t -c cleanup.policy=compact -c delete.retention.ms=1");
+    source.done("topics create t -c cleanup.policy=compact -c segment.ms=50 -c min.cleanable.dirty.ratio=0 -c delete.retention.ms=1");
     source.produce("t -k :", "a:1\n");
     let mut standby = source.spawn(STANDBY);
     standby.wait_for("caught up");
     standby.signal(Signal::STOP);
-    // Aborted records leave the same hole as removed tombstones.
-    source.done("configs set --topic t cleanup.policy=delete");
-    Transaction::open(&source, "t", &values(0..1)).end(false);
-    source.done("configs set --topic t cleanup.policy=compact --execute");
-    source.produce("t -k :", "b:1\n");
+    let mut written = 1;
+    standby.wait(|| {
+        source.produce("t -k :", "b:1\n");
+        written += 1;
+        source.values("t", 0).len() < written
+    });
     standby.signal(Signal::CONT);
-    standby.wait(|| destination.values("t", 0).len() == 2);
+    standby.wait(|| destination.values("t", 0).len() > 1);
     standby.wait_for("may keep deleted keys");
-    standby.stop();
+    assert_eq!(standby.stop(), 4);
     source.expect(4, LAST_COPY, "may keep deleted keys");
 }
 

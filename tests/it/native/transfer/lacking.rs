@@ -3,6 +3,7 @@
 use logbus_model::TimestampMs;
 
 use super::{Side, Transaction, sides, values};
+use crate::support::harness::wait_until;
 use crate::support::test_client::batch_of;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -23,7 +24,7 @@ fn a_hole_is_reported_until_it_is_pruned() {
     source.done("topics trim t --offset 3 --execute");
     source.expect(4, "backup create b", "the cluster deleted 1 offset");
     source.done("backup create b");
-    assert_eq!(source.json("backup list b")["complete"], false);
+    source.expect(4, "backup list b -o json", r#""complete": false"#);
     source.expect(4, "backup verify b", "the cluster deleted 1 offset of topic t");
     for (code, options) in [(4, ""), (4, " --until -25h"), (0, " --allow-incomplete")] {
         destination.expect(code, &format!("backup restore b --dry-run{options}"), "the backup of t lacks 1 offset");
@@ -42,17 +43,17 @@ fn a_hole_is_reported_until_it_is_pruned() {
 }
 
 #[test]
-fn a_restore_into_a_topic_that_compacts_the_records_is_incomplete() {
+fn a_restore_into_a_topic_that_compacts_the_records_is_refused() {
     let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.produce("t -k :", "k:1\nk:2\n");
     source.done("backup create b");
     destination.done("topics create t -c cleanup.policy=compact");
 
-    for (code, options) in [(4, "--dry-run"), (0, "--dry-run --allow-incomplete"), (4, "--execute")] {
-        let line = format!("backup restore b {options}");
-        destination.expect(code, &line, "the cleanup.policy of topic t deletes restored records");
+    for (code, options) in [(1, "--dry-run"), (0, "--dry-run --allow-incomplete"), (1, "--execute")] {
+        destination.expect(code, &format!("backup restore b {options}"), "keeps only the last record of each key");
     }
+    assert!(destination.values("t", 0).is_empty());
     destination.done("backup restore b --rename t=u --execute");
 }
 
@@ -69,7 +70,7 @@ fn a_restore_says_where_the_backup_ends_and_is_incomplete_after_that_time() {
     let preview = destination.json(&format!("backup restore b --until @{end_ms} --dry-run"));
     assert_eq!([&preview["complete_as_of_ms"], &preview["topics"][1]["complete_as_of_ms"]], [end_ms; 2]);
 
-    for (code, options) in [(4, "--dry-run"), (0, "--dry-run --allow-incomplete"), (4, "--execute")] {
+    for (code, options) in [(4, "-o table"), (0, "--dry-run --allow-incomplete"), (4, "--execute")] {
         let line = format!("backup restore b --until @{} {options}", end_ms + 1);
         let ran = destination.expect(code, &line, "the backup of topic t is complete only up to 20");
         assert!(ran.out.contains("The backup is complete up to 20"), "{ran:?}");
@@ -117,34 +118,72 @@ fn a_point_in_time_before_a_topic_was_recreated_needs_its_earlier_log() {
 }
 
 #[test]
-fn a_job_that_always_has_a_transaction_open_does_not_fail_a_backup() {
+fn a_backup_waits_for_a_transaction_that_hides_committed_records() {
     let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
-    for round in [0, 2] {
-        let transaction = Transaction::open(&source, "t", &values(round..round + 1));
-        source.fill("t", round + 1..round + 2);
-        source.expect(0, "backup create b", "which a later run will back up");
-        transaction.end(true);
-    }
-    source.done("backup verify b");
+    let transaction = Transaction::open(&source, "t", &values(0..1));
+    source.fill("t", 1..2);
+
+    let mut backup = source.spawn("backup create b --timeout 5m");
+    backup.wait(|| source.path("b/lock").exists());
+    transaction.end(true);
+    assert_eq!(backup.exit_code(), 0, "{}", backup.err());
     destination.done("backup restore b --execute");
     assert_eq!(destination.values("t", 0), values(0..2));
 }
 
 #[test]
-fn an_unfinished_topic_becomes_stale_when_it_is_deleted_or_recreated() {
+fn a_held_back_topic_becomes_stale_when_it_is_deleted_or_recreated() {
     let (source, _) = sides([&[], &[]]);
     source.done("topics create t u other");
-    source.done("backup create b");
     ["t", "u"].iter().for_each(|topic| source.fill(topic, 0..1));
     let _open = Transaction::open_in(&source, &["t", "u"], &values(1..2));
     ["t", "u"].iter().for_each(|topic| source.fill(topic, 2..3));
-    source.done("backup create b");
-    source.expect(4, "backup create b", "an open transaction holds back");
+    source.expect(4, "backup create b --timeout 2s", "an open transaction holds back");
     source.done("topics delete t --yes");
     source.recreate("u", 1);
     source.done("backup create b");
-    source.expect(0, "backup verify b", "the backup of topics t, u-replaced-1 is stale");
+    assert!(source.expect(0, "backup verify b", "u-replaced-1 is stale").err.contains(" t"));
+}
+
+#[test]
+fn a_compacted_topic_starts_over_only_if_the_cleaner_may_have_removed_a_tombstone() {
+    let (source, destination) = sides([&[], &[]]);
+    let configs = ["cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0", "delete.retention.ms=1"];
+    source.client().create("t", 1, &configs);
+    let write = |line: &str| source.produce("t --input-format json", line);
+    for line in [r#"{"key":"gone","value":"1"}"#, r#"{"key":"kept","value":"2"}"#] {
+        write(line);
+        assert!(!source.expect(0, "backup create b", "").err.contains("starts over"));
+    }
+
+    write(r#"{"key":"gone","value":null}"#);
+    let keys = |side: &Side| side.done("consume t --from-beginning --until end -f json -q");
+    assert!(wait_until(|| {
+        write(r#"{"key":"roll","value":"3"}"#);
+        !keys(&source).contains("gone")
+    }));
+    // A run for another topic does not hide that this one is behind.
+    source.done("topics create other");
+    source.done("backup create b --topic other");
+    source.expect(0, "backup create b", "so its backup starts over");
+    source.done("backup verify b");
+
+    destination.done("backup restore b --exclude other --config cleanup.policy=delete --execute");
+    assert_eq!(destination.done("topics list -o name"), "t\n");
+    assert!(keys(&destination).contains("kept") && !keys(&destination).contains("gone"));
+}
+
+#[test]
+fn a_stream_that_cannot_be_written_says_where_it_ends() {
+    let (source, _) = sides([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..3);
+
+    let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+    let ran = source.command("backup create -").stdout(full).output().unwrap();
+    assert_eq!(ran.status.code(), Some(4), "{ran:?}");
+    assert!(String::from_utf8_lossy(&ran.stderr).contains("the stream ends after 0 records"), "{ran:?}");
 }
 
 #[test]

@@ -43,13 +43,13 @@ fn a_last_copy_fails_if_the_destination_will_delete_the_records_or_the_source_ha
     destination.done("topics create t");
     destination.done("topics create stamped -c message.timestamp.type=LogAppendTime -c retention.ms=-1");
     source.client().produce("t", 0, batch_of(b"old", TimestampMs(TimestampMs::now().0 - 30 * 86_400_000)));
-    source.expect(0, "copy t t @TO --state s", "records of t exceed its retention.ms");
+    source.expect(0, "copy t t @TO --state s --allow-partial", "records of t exceed its retention.ms");
     source.expect(4, "copy t t @TO --state s --translate-offsets", "a cutover now would leave records behind");
     source.fill("stamped", 0..10);
     source.expect(0, "copy stamped stamped @TO --limit 1", "uses LogAppendTime");
     source.expect(
         4,
-        "copy stamped stamped @TO --limit 3 --translate-offsets",
+        "copy stamped stamped @TO --limit 3 --translate-offsets --append",
         "stamped has 7 offsets that the copy lacks",
     );
 }

@@ -33,6 +33,43 @@ fn a_copy_starts_over_after_a_rehearsal_and_refuses_any_other_destination() {
 }
 
 #[test]
+fn a_copy_without_progress_adds_to_records_only_with_append() {
+    let (source, destination) = sides([&[], &[]]);
+    source.done("topics create t u");
+    source.fill("t", 0..5);
+    source.done("copy t t @TO --create-topics");
+    for line in ["t t", "t t --dry-run", "t t --state s", "t t --group g", "t t --follow", "* * --create-topics"] {
+        source.expect(1, &format!("copy {line} @TO"), "add --append");
+    }
+    source.expect(2, "copy t u --since -1h --until -2h", "the time range is empty");
+    assert_eq!((destination.values("t", 0), destination.done("topics list -o name")), (values(0..5), "t\n".into()));
+
+    source.done("copy t t @TO --state s --append");
+    source.done("copy t t @TO --state s");
+    assert_eq!(destination.values("t", 0), [values(0..5), values(0..5)].concat());
+}
+
+#[test]
+fn the_progress_of_a_redrive_outlasts_its_group_but_not_its_topic() {
+    let (source, _) = sides([&[], &[]]);
+    source.done("topics create dead live");
+    source.fill("live", 0..1);
+    for round in 1..3 {
+        source.fill("dead", round..round + 1);
+        source.done("redrive dead live");
+        source.done("groups delete logbus-redrive-dead --execute");
+    }
+    assert_eq!(source.values("live", 0), values(0..3));
+
+    source.recreate("dead", 1);
+    source.fill("dead", 3..4);
+    source.done("redrive dead live");
+    source.done("groups reset-offsets logbus-redrive-dead --topic dead --to-earliest --execute");
+    source.done("redrive dead live");
+    assert_eq!(source.values("live", 0), [values(0..4), values(3..4)].concat());
+}
+
+#[test]
 fn a_log_that_was_truncated_and_has_grown_again_is_noticed_by_a_copy_and_a_backup() {
     let (mut source, destination) = sides([&[], &[]]);
     source.done("topics create t");
@@ -176,7 +213,7 @@ fn a_last_copy_fails_if_a_group_would_skip_records_or_the_destination_has_delete
     source.commit("app", "t", 3);
     source.done(&copy);
     for (partition, skipped) in [(0, "7 records in the copy of t-0"), (1, "1 record in the copy of t-1")] {
-        destination.done(&format!("groups reset-offsets app --topic t:{partition} --to-latest --execute"));
+        destination.done(&format!("groups reset-offsets app --topic t:{partition} --to-latest --create --execute"));
         source.expect(
             4,
             &copy,
@@ -191,7 +228,7 @@ fn a_last_copy_fails_if_a_group_would_skip_records_or_the_destination_has_delete
 }
 
 #[test]
-fn a_copy_warns_if_the_cleaner_may_have_removed_tombstones_that_it_has_not_seen() {
+fn a_copy_is_incomplete_if_the_cleaner_may_have_removed_tombstones_that_it_has_not_seen() {
     let (source, _destination) = sides([&[], &[]]);
     source.done("topics create t -c cleanup.policy=compact -c segment.ms=50 -c min.cleanable.dirty.ratio=0 -c delete.retention.ms=1");
     source.produce("t -k :", "a:1\n");

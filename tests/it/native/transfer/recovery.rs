@@ -82,8 +82,9 @@ fn a_standby_changes_no_policy_and_keeps_what_an_operator_has_set() {
     let (source, destination) = sides([&[], &[]]);
     source.done("topics create t -c message.timestamp.before.max.ms=1000000 -c segment.ms=1000000");
     destination.done("topics create t -c cleanup.policy=compact -c message.timestamp.before.max.ms=2000000");
-    source.spawn(&format!("{STANDBY} --dry-run")).wait_for("topic t would get segment.ms=1000000");
-    let standby = source.spawn(STANDBY);
+    source.expect(1, STANDBY, "keeps only the last record of each key");
+    source.spawn(&format!("{STANDBY} --allow-partial --dry-run")).wait_for("topic t would get segment.ms=1000000");
+    let standby = source.spawn(&format!("{STANDBY} --allow-partial"));
     standby.wait_for("topic t now has segment.ms=1000000");
     standby.wait_for("topic t has cleanup.policy=compact, but its source has delete");
     source.done("configs set --topic t retention.ms=1000000 segment.ms=2000000 --yes");
@@ -120,7 +121,7 @@ fn a_failover_among_several_sources_needs_the_topics() {
     standby.wait(|| destination.values("other", 0) == values(0..2));
 
     // A copy from another cluster is no recovery, although its topic has failed over.
-    let ran = healthy.expect(0, &format!("copy other t --to-bootstrap-server {to}"), "copied 2 records");
+    let ran = healthy.expect(0, &format!("copy other t --to-bootstrap-server {to} --append"), "copied 2 records");
     assert!(!ran.err.contains("recover"), "{}", ran.err);
 }
 

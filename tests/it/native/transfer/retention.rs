@@ -34,7 +34,7 @@ fn a_restore_of_which_nothing_would_remain_is_refused_with_a_command_that_keeps_
 
     for target in ["new", "existing"] {
         let line = format!("backup restore b --rename t={target} --until -10d -b {}", source.other.0);
-        destination.expect(1, &line, "retention would delete every record");
+        destination.expect(1, &line, "the cluster would delete restored records");
         destination.expect(0, &format!("{line} --allow-incomplete"), "may at once delete 2 records");
         let refused = destination.expect(1, &format!("{line} --execute"), "may at once delete 2 records");
         assert_eq!(destination.done("topics list -o name").contains("new"), target == "existing");
@@ -50,23 +50,57 @@ fn a_restore_of_which_nothing_would_remain_is_refused_with_a_command_that_keeps_
 }
 
 #[test]
-fn a_restore_of_which_something_remains_only_counts_the_rest() {
+fn a_restore_is_refused_for_each_topic_that_loses_all_or_more_than_its_source() {
     let (source, destination) = sides([NO_RETENTION_CHECKS, NO_RETENTION_CHECKS]);
-    source.done("topics create old mixed -c retention.ms=7d");
+    source.done("topics create old idle mixed short -c retention.ms=7d");
     source.done("topics create large -c retention.bytes=1");
-    produce_aged(&source, "old", &[20]);
+    ["old", "idle"].iter().for_each(|topic| produce_aged(&source, topic, &[20]));
     produce_aged(&source, "mixed", &[20, 15, 1]);
+    produce_aged(&source, "short", &[5, 1]);
     produce_aged(&source, "large", &[20, 2, 1]);
     source.done("backup create b");
+    source.done("topics trim idle --all --execute");
+    source.done("backup create b");
     destination.done("topics create mixed -c retention.ms=16d");
+    destination.done("topics create short -c retention.ms=3d");
 
-    let preview = destination.expect(0, "backup restore b --dry-run", "topic mixed may at once delete 1 record older");
+    let refused = destination.expect(1, "backup restore b --execute", "topic old may at once delete 1 record");
+    let is_named = |topic| refused.err.contains(&format!("topic {topic} may"));
+    assert_eq!(["short", "idle", "mixed", "large"].map(is_named), [true, false, false, false], "{refused:?}");
+    assert_eq!(destination.done("topics list -o name"), "mixed\nshort\n");
+
+    let line = "backup restore b --exclude old,short";
+    let preview = destination.expect(0, line, "topic mixed may at once delete 1 record older");
     assert!(preview.err.contains("topic large may at once delete 1 record beyond its retention.bytes"), "{preview:?}");
 
-    let restored = destination.json("backup restore b --execute");
+    let restored = destination.json(&format!("{line} --execute"));
     let expired = Vec::from_iter(restored["topics"].as_array().unwrap().iter().map(|topic| &topic["expired"]));
-    assert_eq!(expired, [2, 1, 1]);
+    assert_eq!(expired, [1, 2, 1]);
     assert_eq!(destination.values("mixed", 0), ["20d", "15d", "1d"]);
+}
+
+#[test]
+fn a_copy_is_refused_if_the_destination_would_delete_records_that_the_source_keeps() {
+    let (source, destination) = sides([NO_RETENTION_CHECKS, NO_RETENTION_CHECKS]);
+    source.done("topics create t late -c retention.ms=30d");
+    produce_aged(&source, "t", &[40, 20, 1]);
+    produce_aged(&source, "late", &[1, 20]);
+    destination.done("topics create t recent late -c retention.ms=7d");
+    destination.done("topics create longer -c retention.ms=25d");
+    destination.done("topics create compacted -c cleanup.policy=compact");
+
+    for options in ["--dry-run", "--state s", "--follow"] {
+        source.expect(1, &format!("copy t t @TO {options}"), "topic t may at once delete 2 records");
+    }
+    source.expect(1, "copy t compacted @TO", "keeps only the last record of each key");
+    assert!(destination.values("t", 0).is_empty());
+
+    source.done("copy t longer @TO");
+    source.done("copy t recent @TO --since -2d");
+    source.expect(4, "copy late late @TO", "topic late may at once delete 1 record");
+    source.expect(0, "copy t t @TO --state s --allow-partial", "; 2 older than the destination's retention");
+    produce_aged(&source, "t", &[0]);
+    assert_eq!(source.json("copy t t @TO --state s")["copied"], 1, "records that were copied earlier do not count");
 }
 
 #[test]
@@ -114,11 +148,11 @@ fn a_copy_and_a_replay_count_their_expired_records() {
     produce_aged(&source, "t", &[20, 15, 1]);
     destination.done("topics create copied replayed");
 
-    source.expect(0, "copy t copied @TO --dry-run", "; 2 older than the destination's retention");
-    assert_eq!(source.json("copy t copied @TO")["expired"], 2);
+    source.expect(0, "copy t copied @TO --allow-partial --dry-run", "; 2 older than the destination's retention");
+    assert_eq!(source.json("copy t copied @TO --allow-partial")["expired"], 2);
 
     let dump = source.done("consume t --from-beginning --until end -f json -q");
-    let replayed = destination.run("produce replayed --input-format json -o json", &dump);
+    let replayed = destination.run("produce replayed --input-format json --allow-partial -o json", &dump);
     assert!(replayed.code == 0 && replayed.err.contains("; 2 older than the topic's retention"), "{replayed:?}");
     assert!(replayed.out.contains(r#""expired": 2"#), "{replayed:?}");
 }

@@ -28,7 +28,10 @@ fn a_conflicting_id_is_refused_or_rewritten() {
     source.commit("app", "t", 0);
     source.expect(1, "copy t t @TO --create-topics @SCHEMAS", "ID 1 (version 1 of t-value) belongs to another schema");
     assert_eq!(destination.done("topics list -o name").replace("_schemas\n", ""), "");
-    source.expect(0, "copy t blind @TO --create-topics", "the records of t have schema IDs");
+    source.expect(1, "copy t blind @TO --create-topics", "the records of t have schema IDs");
+    assert!(!destination.done("topics list -o name").contains("blind"));
+    source.done("copy t blind @TO --create-topics --no-schemas");
+    source.expect(1, "redrive t blind @TO", "the records of t have schema IDs");
     source.expect(5, "copy t blind @TO --verify --no-groups @SCHEMAS", "belongs to another schema");
 
     let copy = "copy t t @TO --create-topics --group g --translate-offsets=app @SCHEMAS --rewrite-schema-ids";
@@ -105,7 +108,7 @@ fn an_id_is_looked_up_in_its_own_context() {
             ["a", "b"].map(|topic| decoded(&source, topic))
         );
         assert!(decoded(&destination, "b").ends_with(ENTRY));
-        source.expect(0, "copy b blind @TO --create-topics", "the records of b have schema IDs");
+        source.expect(1, "copy b blind @TO --create-topics", "the records of b have schema IDs");
     }
 }
 

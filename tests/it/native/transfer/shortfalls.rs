@@ -1,7 +1,7 @@
 //! A backup says what it lacks and never gets worse, and a restore changes only what it selects.
 
 use super::failover::register;
-use super::{Transaction, sides, values};
+use super::{Side, Transaction, sides, values};
 use crate::support::harness::free_port;
 use crate::support::http::request;
 
@@ -9,6 +9,12 @@ const AUTHORIZER: [&str; 2] = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "allow.everyone.if.no.acl.found=true",
 ];
+
+/// Returns the listing of a backup that is incomplete.
+fn listed(side: &Side) -> serde_json::Value {
+    let ran = side.expect(4, "backup list b -o json", "the backup is incomplete");
+    serde_json::from_str::<serde_json::Value>(&ran.out).unwrap()["data"].take()
+}
 
 #[test]
 fn a_run_that_cannot_see_groups_or_schemas_keeps_them_and_is_not_green() {
@@ -22,7 +28,7 @@ fn a_run_that_cannot_see_groups_or_schemas_keeps_them_and_is_not_green() {
     source.commit_directly("own", "t", 4);
     let line = format!("backup create b --timeout 1s --schema-registry http://127.0.0.1:{}", free_port());
     assert!(source.expect(4, &line, "may not describe all groups").err.contains("cannot read the schemas"));
-    assert_eq!(source.json("backup list b")["complete"], false);
+    source.expect(4, "backup list b -o json", r#""complete": false"#);
     source.done("topics create later");
     source.done("backup create b --topic later --no-groups --no-schemas");
     assert!(source.expect(4, "backup verify b", "may not describe all groups").err.contains("cannot read the schemas"));
@@ -39,18 +45,20 @@ fn a_run_that_cannot_see_groups_or_schemas_keeps_them_and_is_not_green() {
 }
 
 #[test]
-fn a_backup_is_unfinished_while_a_transaction_hides_committed_records() {
-    let (source, _) = sides([&[], &[]]);
+fn a_backup_is_incomplete_while_a_transaction_hides_committed_records() {
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..10);
     let transaction = Transaction::open(&source, "t", &values(10..11));
     source.done("backup create b");
-    let as_of = || source.json("backup list b")["topics"][0]["complete_as_of_ms"].as_i64().unwrap();
-    let before = as_of();
     source.fill("t", 11..20);
-    source.expect(4, "backup create b", "an open transaction holds back");
-    assert_eq!(as_of(), before);
-    source.expect(5, "backup verify b", "an open transaction holds back");
+    let written_ms = logbus_model::TimestampMs::now().0;
+
+    for line in ["backup create b --timeout 2s", "backup verify b"] {
+        source.expect(4, line, "an open transaction holds back");
+    }
+    destination.expect(4, "backup restore b", "an open transaction holds back");
+    assert!(listed(&source)["topics"][0]["complete_as_of_ms"].as_i64().unwrap() < written_ms);
     transaction.end(true);
     source.done("backup create b");
     source.done("backup verify b");
@@ -152,6 +160,6 @@ fn a_principal_that_cannot_list_acls_notices_when_it_loses_a_name_that_it_has_sa
     source.done("acls add --deny User:ANONYMOUS --operation all --topic secret --group audit");
     source.done("acls add --deny User:ANONYMOUS --operation describe --cluster --yes");
     assert!(source.expect(4, backup, "may not describe all topics").err.contains("may not describe all groups"));
-    assert_eq!(source.json("backup list b")["topics"][1]["groups"], serde_json::json!(["audit"]));
+    assert_eq!(listed(&source)["topics"][1]["groups"], serde_json::json!(["audit"]));
     source.expect(4, copy, "may not describe all topics");
 }

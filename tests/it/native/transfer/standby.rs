@@ -53,7 +53,7 @@ fn a_standby_follows_topics_partitions_configs_and_groups_through_outages() {
     source.broker.restart();
     source.fill("t", 30..31);
     standby.wait(|| destination.values("t", 0) == values(4..31));
-    assert_eq!((standby.stop(), destination.values("new", 0)), (4, values(0..1)), "{}", standby.err());
+    assert_eq!((standby.stop(), destination.values("new", 0)), (0, values(0..1)), "{}", standby.err());
     source.done("copy * * @TO --state s --translate-offsets");
     source.done("copy * * @TO --verify");
 }
@@ -132,8 +132,7 @@ fn a_standby_starts_in_a_topic_that_is_in_use_and_a_plain_copy_recovers_it() {
     source.fill("t", 0..2);
     destination.done("topics create t -c retention.ms=86400000 -c segment.ms=7200000");
     destination.fill("t", 50..51);
-    let standby =
-        source.spawn("copy * * @TO --state s --translate-offsets --create-topics --follow --sync-interval 100ms");
+    let standby = source.spawn(&format!("{STANDBY} --state s --append"));
     standby.wait(|| destination.values("t", 0).len() == 3 && destination.offset("logbus-standby", "t").is_some());
     // It keeps the topic's own configs, but raises a limit that would lose records.
     assert_eq!(destination.config("t", "segment.ms"), "7200000");
@@ -141,8 +140,7 @@ fn a_standby_starts_in_a_topic_that_is_in_use_and_a_plain_copy_recovers_it() {
     drop(standby);
     destination.run("failover --execute", "");
 
-    // Both clusters use one registry.
     source.produce("t", "\0\0\0\0\u{1}framed\n");
-    source.expect(0, "copy * * @TO --state s --create-topics", "have schema IDs");
+    source.expect(4, "copy * * @TO --state s --create-topics", "have schema IDs");
     assert_eq!(destination.values("t", 0).len(), 4);
 }

@@ -44,7 +44,7 @@ fn compacted_topics_and_copies_by_key_are_compared_by_what_they_hold() {
     destination.done("topics create wide -p 3");
     source.done("copy t t @TO --key b");
     source.expect(5, "copy t t @TO --verify", "the copy lacks 1 key");
-    source.done("copy t t @TO");
+    source.done("copy t t @TO --append");
     source.done("copy t t @TO --verify");
     source.done("copy t wide @TO --by-key");
     source.done("copy t wide @TO --by-key --verify");
@@ -59,7 +59,7 @@ fn duplicates_are_not_taken_for_records_that_the_source_has_deleted() {
     source.fill("t", 0..30);
     source.done("topics trim t --offset 20 --yes");
     source.done("copy t t @TO --create-topics --limit 3");
-    source.expect(0, "copy t t @TO --translate-offsets", "there is no saved progress");
+    source.done("copy t t @TO --translate-offsets --append");
     source.expect(5, "copy t t @TO --verify", "offset 23 differs from offset 3 of the copy");
 }
 
@@ -86,7 +86,7 @@ fn a_group_is_compared_across_tombstones_and_older_records() {
     source.done("topics trim tested --offset 5 --yes");
     destination.done("topics create tested");
     destination.fill("tested", 50..52);
-    source.done("copy * * @TO --create-topics");
+    source.done("copy * * @TO --create-topics --append");
     source.done("topics trim trimmed --offset 5 --yes");
     for (topic, offsets, difference) in [("keyed", [1, 2], "skip 1 record"), ("trimmed", [5, 0], "repeat 5 records")] {
         source.commit_directly(topic, topic, offsets[0]);

@@ -34,6 +34,8 @@ const TOPICS: [&str; 3] = ["ledger", "prices", "shared"];
 const TEAM_TOPIC: &str = "team.keys";
 /// The topics of the applications' copy, as its commands select them.
 const SELECTION: &str = "* --exclude team.*";
+/// The options with which a copy may write to `shared`. A cutover must still fail if that loses records.
+const SHARED: &str = "--append --allow-partial";
 /// The topic whose records and configs show how far the standby has got.
 const SIGNAL: &str = "zz-signal";
 /// Old records are 30 days old, so each retention but the unlimited one deletes them. The others are an hour old.
@@ -247,7 +249,7 @@ impl Model {
     fn start_standby(&mut self) -> Running {
         let value = self.append((self.active, SIGNAL), "signal");
         let line = format!(
-            "copy * {SELECTION} @TO --state s{} --create-topics --accept-gaps --follow --sync-interval 100ms",
+            "copy * {SELECTION} @TO --state s{} --create-topics --accept-gaps {SHARED} --follow --sync-interval 100ms",
             self.generation
         );
         self.story.push(format!("in cluster {}, `{line}` starts", self.active));
@@ -334,7 +336,7 @@ impl Model {
         self.produce();
 
         let old = self.active;
-        let copy = format!("copy * {SELECTION} @TO --state s{} --create-topics", self.generation);
+        let copy = format!("copy * {SELECTION} @TO --state s{} --create-topics {SHARED}", self.generation);
         let codes = ["--translate-offsets", "--verify"].map(|more| self.run(old, &format!("{copy} {more}")).0);
         self.check_records(&Allowed::Nothing);
         if codes != [0, 0] {
