@@ -42,6 +42,7 @@ mod update;
 mod view;
 
 pub use model::Screen;
+pub use once::Outcome;
 pub use operator::Operator;
 pub use options::{Options, TopError, colour_from_env};
 pub use play::replay;

@@ -24,15 +24,24 @@ use logbus_watch::polling::{Observation, poll_all};
 /// Time to wait for the sizes and uploads of tiered topics.
 const TIERS_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Prints the frame and returns the data that is missing from it.
+/// What decides the exit code of one frame.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// The findings that fail, as in `logbus health`.
+    pub failures: Vec<logbus_findings::Finding>,
+    /// The data that the frame lacks.
+    pub missing: Vec<MissingData>,
+}
+
+/// Prints the frame.
 pub(super) async fn print(
     source: &Arc<impl Source>,
     model: Model,
     options: &Options,
-) -> Result<Vec<MissingData>, TopError> {
-    let (model, missing) = poll_twice(source, model, options).await?;
+) -> Result<Outcome, TopError> {
+    let (model, outcome) = poll_twice(source, model, options).await?;
     print_frame(&model, options)?;
-    Ok(missing)
+    Ok(outcome)
 }
 
 /// Prints the screen as text.
@@ -45,12 +54,12 @@ pub(super) fn print_frame(model: &Model, options: &Options) -> io::Result<()> {
     }
 }
 
-/// Polls twice, one interval apart, so that rates can be computed. Also returns the data that is missing.
+/// Polls twice, one interval apart, so that rates can be computed.
 pub(super) async fn poll_twice(
     source: &Arc<impl Source>,
     mut model: Model,
     options: &Options,
-) -> Result<(Model, Vec<MissingData>), TopError> {
+) -> Result<(Model, Outcome), TopError> {
     let is_polled_again = |part: &Part| !matches!(part, Part::Waiting | Part::Settings);
     let needs = options.screen.needs();
     let all: Vec<Part> = Part::ALL.into_iter().chain(needs).collect();
@@ -124,8 +133,11 @@ pub(super) async fn poll_twice(
 
     let missing_for_tab = needs.into_iter().flat_map(|part| part_warnings(&model.cluster, part)).chain(missing_load);
     let missing_for_tab = missing_for_tab.map(|text| MissingData { text, next: "logbus doctor".to_owned() });
-    let missing = model.cluster.summary().status.missing_data().into_iter().chain(missing_for_tab).collect();
-    Ok((model, missing))
+    let summary = model.cluster.summary();
+    let missing = summary.status.missing_data().into_iter().chain(missing_for_tab).collect();
+    let failures = summary.status.findings.iter().filter(|finding| finding.severity == logbus_findings::Severity::Fail);
+    let outcome = Outcome { failures: failures.cloned().collect(), missing };
+    Ok((model, outcome))
 }
 
 /// Returns the terminal size. In a pipe, uses `COLUMNS` and `LINES`, or else 80×24, the smallest size that the layout

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::live::EventLoop;
 use super::model::Model;
+use super::once::Outcome;
 use super::operator::Operator;
 use super::options::{Options, TopError};
 use super::record::{self, RecordingWriter};
@@ -12,10 +13,9 @@ use super::tasks::Tasks;
 use super::terminal::{self, TerminalGuard};
 use super::{navigation, once};
 use logbus_watch::ClusterSnapshot;
-use logbus_watch::findings::MissingData;
 use logbus_watch::poller::Source;
 
-/// Runs until the user quits. With `once`, prints one frame and returns the data that is missing from it. It
+/// Runs until the user quits. With `once`, prints one frame and returns its outcome. It
 /// can start with the list of clients open.
 ///
 /// # Errors
@@ -25,7 +25,7 @@ pub async fn run_view(
     operator: impl Operator,
     options: Options,
     opens_clients: bool,
-) -> Result<Vec<MissingData>, TopError> {
+) -> Result<Outcome, TopError> {
     let mut model = live_model(&source, &options, opens_clients);
     model.cluster.set_profile(operator.profile());
     let source = Arc::new(source);
@@ -38,7 +38,7 @@ pub async fn run_view(
         let writer = RecordingWriter::create(path, options.interval, &*source)?;
         if !terminal::is_interactive() {
             record::run_headless(&source, writer, options.interval).await?;
-            return Ok(Vec::new());
+            return Ok(Outcome::default());
         }
         recording = Some(writer);
     }
@@ -47,25 +47,24 @@ pub async fn run_view(
     let mut tasks = Tasks::new(operator);
     let result = EventLoop::new(&source, model, &mut tasks, recording.as_ref()).run(&mut terminal, &options).await;
 
-    // This comes first, because restoring a terminal that has hung up ends the process.
     let summary = recording.map(RecordingWriter::finish);
     drop(terminal);
     tasks.finish().await;
     if let Some(summary) = summary {
         let _ = writeln!(io::stderr(), "{}", summary?);
     }
-    result.map(|()| Vec::new())
+    result.map(|()| Outcome::default())
 }
 
-/// Returns the cluster state for one frame and the data missing from it, for callers that print another format.
+/// Returns the cluster state for one frame and its outcome, for callers that print another format.
 pub async fn poll_view(
     source: impl Source,
     options: Options,
     opens_clients: bool,
-) -> Result<(ClusterSnapshot, Vec<MissingData>), TopError> {
+) -> Result<(ClusterSnapshot, Outcome), TopError> {
     let model = live_model(&source, &options, opens_clients);
-    let (model, missing) = once::poll_twice(&Arc::new(source), model, &options).await?;
-    Ok((model.cluster.into_snapshot(), missing))
+    let (model, outcome) = once::poll_twice(&Arc::new(source), model, &options).await?;
+    Ok((model.cluster.into_snapshot(), outcome))
 }
 
 fn live_model(source: &impl Source, options: &Options, opens_clients: bool) -> Model {

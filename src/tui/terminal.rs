@@ -1,6 +1,7 @@
 //! Terminal setup, restoration and key input.
 
 use std::io::{self, IsTerminal as _};
+use std::mem::ManuallyDrop;
 use std::time::Duration;
 
 use ratatui::DefaultTerminal;
@@ -17,7 +18,7 @@ pub(super) fn is_interactive() -> bool {
 
 /// A terminal in raw mode on the alternate screen. Dropping it restores the terminal. On a panic, the hook of
 /// `ratatui::try_init` restores it before the message is printed.
-pub(super) struct TerminalGuard(pub(super) DefaultTerminal);
+pub(super) struct TerminalGuard(pub(super) ManuallyDrop<DefaultTerminal>);
 
 impl TerminalGuard {
     /// Takes over the terminal, or fails if there is none.
@@ -25,13 +26,15 @@ impl TerminalGuard {
         if !is_interactive() {
             return Err(TopError::NotATerminal);
         }
-        Ok(TerminalGuard(ratatui::try_init()?))
+        Ok(TerminalGuard(ManuallyDrop::new(ratatui::try_init()?)))
     }
 }
 
 impl Drop for TerminalGuard {
     fn drop(&mut self) {
-        ratatui::restore();
+        // `ratatui::restore` and the terminal's own drop print their errors, which panics once it has hung up.
+        let _ = self.0.show_cursor();
+        let _ = ratatui::try_restore();
     }
 }
 

@@ -46,7 +46,7 @@ fn parse_iso_days(text: &str) -> Option<Duration> {
 /// Parses a time and returns it in milliseconds since the Unix epoch.
 ///
 /// Accepts dates and times of day (`2026-11-22T14:00:00Z`, `2026/11/22 14:00 UTC`, `yesterday 9:00`, `14:00`), the output
-/// of `date` and of Java, relative times (`now`, `-1h`, `now-1h`, `1h ago`), and Unix time in seconds or milliseconds.
+/// of `date`, Java, Go, Kibana and Kafka's logs, relative times (`now`, `-1h`, `now-1h`, `1h ago`), and Unix time in seconds or milliseconds.
 /// The default time zone is UTC, as in Kafka's tools.
 ///
 /// # Errors
@@ -233,6 +233,16 @@ mod tests {
             ("Sun Nov 22 01:00:00 AM CET 2026", midnight),
             ("Sat 21 Nov 2026 12:00:00 PM UTC", midnight - 12 * 3_600_000),
             ("Sun, 22 Nov 2026 01:00:00 +0100", midnight),
+            ("[2026-11-22 00:00:00,123]", midnight + 123),
+            ("2026-11-22 00:00:00,123", midnight + 123),
+            ("2026-11-22 00:00:00.123456789 +0000 UTC", midnight + 124),
+            ("2026-11-22 01:00:00 +0100 CET m=+0.000012301", midnight),
+            ("2026-11-22 08:00:00 +0800 CST", midnight),
+            ("2026-11-21 21:00:00 -0300 -03", midnight),
+            ("2026/11/22 00:00:00.004000", midnight + 4),
+            ("Nov 22, 2026 @ 00:00:00.250", midnight + 250),
+            ("1795305600.123", midnight + 123),
+            ("@1795305600.5", midnight + 500),
         ] {
             assert_eq!(parse_time(text, now), Ok(expected), "{text}");
         }
@@ -242,6 +252,9 @@ mod tests {
             "2026-13-01",
             "12",
             "@x",
+            "@",
+            "17953056.123",
+            "2026-11-22 00:00:00 +0100 UTC",
             "2026-11-22 14:00 XYZ",
             "11/12/2026",
             "Wed 9:00",

@@ -247,7 +247,12 @@ impl<'a> BatchPrinter<'a> {
         out: &mut dyn Write,
     ) -> Result<BatchPrinter<'a>, Stop> {
         writeln!(out, "Dumping {file}")?;
-        print_start(file.rsplit('/').next().unwrap_or(file), out)?;
+        match print_start(file.rsplit('/').next().unwrap_or(file), out) {
+            // The name of a renamed file has no offset.
+            Ok(()) | Err(Stop::Failure(_)) => {}
+            Err(stop) => return Err(stop),
+        }
+
         let options = LogOptions { schemas, ..LogOptions::from_options(options, filter, file)? };
         Ok(BatchPrinter { options, scratch: Vec::new() })
     }

@@ -23,7 +23,6 @@ mod examples;
 mod follow_up;
 mod guess;
 mod help;
-mod interrupt;
 mod nearest;
 mod output;
 mod overview;

@@ -35,13 +35,6 @@ pub(crate) fn warnings(all: &[Warning]) {
     all.iter().for_each(warning);
 }
 
-/// Prints each message as a warning.
-pub(crate) fn warn(messages: &[String]) {
-    for message in messages {
-        note!("warning: {}", terminal::line_for_err(message));
-    }
-}
-
 /// Warns about a typed time in the future. In a preview, also prints how the time was understood.
 pub(crate) fn time(ms: i64, is_preview: bool) {
     let now = logbus_model::TimestampMs::now().0;

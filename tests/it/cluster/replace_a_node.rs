@@ -264,11 +264,18 @@ fn a_second_quorum_with_the_id_of_a_running_cluster_is_not_formatted() {
     let mut cluster = Deployment::start(Quorum::Dynamic);
     cluster.nodes[0].kill();
     cluster.wipe(&["data", "second"]);
-    let mut native = logbus(["storage", "format", "--cluster-id", CLUSTER, "--config"]);
+    let mut native = logbus(["storage", "format", "--standalone", "--cluster-id", CLUSTER, "--config"]);
     let native = command_result(native.arg(cluster.nodes[0].config()).output().unwrap());
     for refused in [cluster.nodes[0].try_format(&["--standalone"]), native] {
         assert!(refused.code == 1 && refused.err.contains("a second, empty quorum"), "{refused:?}");
     }
+    assert!(!cluster.nodes[0].path("data").exists());
+
+    // Without a running cluster, only the option shows that a new quorum is meant.
+    cluster.nodes.iter_mut().skip(1).for_each(Node::kill);
+    let mut unasked = logbus(["storage", "format", "--cluster-id", CLUSTER, "--config"]);
+    let refused = command_result(unasked.arg(cluster.nodes[0].config()).output().unwrap());
+    assert!(refused.code == 1 && refused.err.contains("--standalone"), "{refused:?}");
     assert!(!cluster.nodes[0].path("data").exists());
 }
 

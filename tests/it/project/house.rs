@@ -7,3 +7,4 @@ mod portability;
 mod purity;
 mod removal;
 mod source;
+mod warnings;

@@ -13,7 +13,16 @@ const ZONES: [(&str, i8); 16] = [
 ];
 
 /// Parses `@` and seconds, or milliseconds from 12 digits on. Without the `@`, only 10 or 13 digits are a time.
+/// Seconds may have a fraction.
 pub(super) fn unix_time(text: &str) -> Option<i64> {
+    if let Some((seconds, fraction)) = text.strip_prefix('@').unwrap_or(text).split_once('.') {
+        let is_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
+        if seconds.len() != 10 || !(1..=9).contains(&fraction.len()) || !is_digits(seconds) || !is_digits(fraction) {
+            return None;
+        }
+        return round_up(format!("{seconds}{fraction:0<9}").parse().ok()?);
+    }
+
     let digits = text.strip_prefix('@').or_else(|| matches!(text.len(), 10 | 13).then_some(text))?;
     let number: i64 = digits.parse().ok()?;
     Some(if digits.len() >= 12 { number } else { number.saturating_mul(1000) })
@@ -37,7 +46,11 @@ pub(super) fn calendar_time(text: &str, now_ms: i64) -> Option<i64> {
     let zone_now = parts.zone(TimeZone::UTC.to_datetime(now)).unwrap_or_else(TimeZone::system);
     let datetime = parts.date(zone_now.to_datetime(now).date())?.to_datetime(parts.time()?);
     let nanos = datetime.to_zoned_datetime(parts.zone(datetime)?).ok()?.timestamp().as_nanosecond();
-    // Round up: record timestamps are whole milliseconds, and we want the first record at or after this time.
+    round_up(nanos)
+}
+
+/// Converts to milliseconds. Record timestamps are whole ones, and we want the first record at or after this time.
+fn round_up(nanos: i128) -> Option<i64> {
     i64::try_from(nanos.div_euclid(1_000_000) + i128::from(nanos.rem_euclid(1_000_000) > 0)).ok()
 }
 
@@ -63,6 +76,8 @@ fn set<T>(part: &mut Option<T>, value: T) -> Option<()> {
 
 impl<'a> Parts<'a> {
     fn of(text: &'a str) -> Option<Parts<'a>> {
+        // Kafka's logs put the whole time in brackets, and Java only its zone.
+        let text = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
         let (text, zone_name) = match text.strip_suffix(']') {
             Some(rest) => rest.split_once('[').map(|(text, name)| (text, Some(name)))?,
             None => (text, None),
@@ -76,6 +91,9 @@ impl<'a> Parts<'a> {
         let lower = word.to_ascii_lowercase();
         match lower.as_str() {
             "today" | "yesterday" => set(&mut self.is_yesterday, lower == "yesterday"),
+            // Kibana separates the date from the time with `@`, and Go appends its monotonic clock.
+            "@" if self.day.is_some() && self.clock.is_none() => Some(()),
+            _ if lower.starts_with("m=+") && self.offset.is_some() => Some(()),
             "am" | "pm" => set(&mut self.is_afternoon, lower == "pm"),
             name if WEEKDAYS.contains(&name) => {
                 set(&mut self.weekday, (0..).zip(WEEKDAYS).find(|(_, d)| *d == name)?.0)
@@ -119,7 +137,7 @@ impl<'a> Parts<'a> {
     /// Adds `+02`, `-0530`, `UTC+2`, `CET` or `Europe/Paris`.
     fn add_zone(&mut self, word: &'a str) -> Option<()> {
         if let Some((_, hours)) = ZONES.iter().find(|(name, _)| name.eq_ignore_ascii_case(word)) {
-            return set(&mut self.offset, Offset::from_hours(*hours).ok()?);
+            return self.add_offset(Offset::from_hours(*hours).ok()?);
         }
         let signed = word.strip_prefix("UTC").or_else(|| word.strip_prefix("GMT")).unwrap_or(word);
         let Some(digits) = signed.strip_prefix(['+', '-']) else { return set(&mut self.zone_name, word) };
@@ -130,7 +148,12 @@ impl<'a> Parts<'a> {
             _ => return None,
         };
         let seconds = (i32::from(hours) * 60 + i32::from(minutes)) * 60;
-        set(&mut self.offset, Offset::from_seconds(if signed.starts_with('-') { -seconds } else { seconds }).ok()?)
+        self.add_offset(Offset::from_seconds(if signed.starts_with('-') { -seconds } else { seconds }).ok()?)
+    }
+
+    /// Go writes the zone twice, as in `+0100 CET`. Both must agree.
+    fn add_offset(&mut self, offset: Offset) -> Option<()> {
+        (*self.offset.get_or_insert(offset) == offset).then_some(())
     }
 
     /// A weekday alone names no date, so it must agree with one.
@@ -158,7 +181,10 @@ impl<'a> Parts<'a> {
     fn zone(&self, at: civil::DateTime) -> Option<TimeZone> {
         match (self.offset, self.zone_name) {
             (Some(offset), None) => Some(offset.to_time_zone()),
-            (Some(offset), Some(name)) => (name.contains('/') || name == "UTC").then(|| offset.to_time_zone()),
+            (Some(offset), Some(name)) => {
+                let is_abbreviation = name.bytes().all(|byte| byte.is_ascii_uppercase());
+                (name.contains('/') || is_abbreviation).then(|| offset.to_time_zone())
+            }
             (None, None) => Some(TimeZone::UTC),
             (None, Some(name)) if name.contains('/') || name == "UTC" => TimeZone::get(name).ok(),
             (None, Some(name)) => {

@@ -78,6 +78,8 @@ fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         }
     };
     partition_map_order_sized(&mut rows, |(at, _)| at);
+
+    let is_done = rows.iter().all(|(_, result)| result.is_ok());
     for ((topic, partition), result) in rows {
         match result {
             Ok(low) => {
@@ -87,7 +89,9 @@ fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             Err(failure) => writeln!(streams.out, "partition: {topic}-{partition}\terror: {failure}")?,
         }
     }
-    Ok(())
+
+    // Kafka's tool exits with 0 even then.
+    if is_done { Ok(()) } else { Err(Stop::Exit(1)) }
 }
 
 /// Parses the offset JSON file, which has the first offset to keep in each partition.

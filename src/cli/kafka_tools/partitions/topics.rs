@@ -417,6 +417,13 @@ async fn matching_topics(cluster: &Cluster, options: &Options) -> Result<Vec<Str
         !(topic.internal && without_internal) && pattern.as_ref().is_none_or(|pattern| pattern.matches(&topic.name))
     });
     let mut names: Vec<String> = shown.map(|topic| topic.name).collect();
+
+    // As a pattern, `x.y` also matches `x-y`. A change must not reach topics that the user did not mean.
+    if let Some(name) = options.value("topic")?.filter(|name| names.iter().any(|other| other == name))
+        && (options.has("delete") || options.has("alter"))
+    {
+        return Ok(vec![name.to_owned()]);
+    }
     names.sort_rows();
     Ok(names)
 }

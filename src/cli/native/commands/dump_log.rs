@@ -17,6 +17,7 @@ mod summary;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use clap::{Args, ValueEnum};
@@ -36,6 +37,7 @@ use logbus_model::TimestampMs;
 use logbus_offline::dump::{Filter, KeyMatch, expand};
 use logbus_record_io::dump_log as lines;
 use logbus_record_io::dump_log::progress::Progress;
+use logbus_transfer::time_range::{EmptyRange, TimeRange};
 
 /// Arguments of `logbus dump-log`.
 #[derive(Args, Clone, Debug)]
@@ -111,6 +113,9 @@ pub(crate) struct DumpLog {
     /// The decoder that the options above select.
     #[arg(skip)]
     schemas: OnceLock<Arc<logbus_records::Decoder>>,
+    /// Whether the output has lost bytes of a record.
+    #[arg(skip)]
+    is_lossy: Arc<AtomicBool>,
     #[command(flatten)]
     output: Output,
 }
@@ -183,6 +188,7 @@ impl DumpLog {
         let mut out = progress.stdout();
         let exit = dump(&progress, &mut *out, &mut *progress.stderr())?;
         progress.finish();
+        let exit = if self.is_lossy.load(Ordering::Relaxed) { exit.or(Exit::Partly) } else { exit };
 
         let flushed = out.flush();
         if let Some(decoder) = self.schemas.get() {
@@ -198,16 +204,18 @@ impl DumpLog {
 
     fn filter(&self) -> Result<Filter, CliError> {
         let offsets = self.from_offset.unwrap_or(i64::MIN)..=self.to_offset.unwrap_or(i64::MAX);
+        if offsets.is_empty() {
+            return Err(CliError::usage("the range of offsets is empty: --from-offset is after --to-offset"));
+        }
 
         let now = TimestampMs::now().0;
         let parse_time = |text: &Option<String>| {
             text.as_deref().map(|text| display::parse_time(text, now)).transpose().map_err(CliError::usage)
         };
-        let last_ms = parse_time(&self.until)?.map(|until| until.saturating_sub(1));
-        let times = match (parse_time(&self.since)?, last_ms) {
-            (None, None) => None,
-            (from, to) => Some(from.unwrap_or(i64::MIN)..=to.unwrap_or(i64::MAX)),
-        };
+        let range = TimeRange::new(parse_time(&self.since)?, parse_time(&self.until)?)
+            .map_err(|empty| CliError::usage(empty.to_string()).with_hint(EmptyRange::HINT))?;
+        let last_ms = range.until_ms().map_or(i64::MAX, |until| until.saturating_sub(1));
+        let times = (!range.is_all()).then(|| range.since_ms().unwrap_or(i64::MIN)..=last_ms);
 
         let exact = self.key.as_ref().map(|key| KeyMatch::Exact(key.clone().into_bytes()));
         let prefix = self.key_prefix.as_ref().map(|start| KeyMatch::Prefix(start.clone().into_bytes()));
@@ -339,7 +347,7 @@ impl Run<'_> {
             && targets.iter().all(is_unknown)
         {
             let error = CliError::failed(format!("{}: {}", path.display(), ShowError::UnknownFileType));
-            return Err(error.with_hint("a file needs its original extension, such as .log").into());
+            return Err(error.with_hint("an index or a snapshot needs its original extension, such as .index").into());
         }
 
         // Consecutive directories share one table.

@@ -241,9 +241,9 @@ impl Args {
                 runtime.block_on(tui::run_view(source, runner, options, opens_clients))
             }),
             OutputFormat::Json => match runtime.block_on(tui::poll_view(source, options, opens_clients)) {
-                Ok((snapshot, missing)) => {
+                Ok((snapshot, outcome)) => {
                     Output::json().show("top", &Tabs::new(&snapshot), Vec::new, |_, _| Table::new(&[]))?;
-                    Ok(missing)
+                    Ok(outcome)
                 }
                 Err(error) => Err(error),
             },
@@ -257,20 +257,32 @@ impl Args {
         }
         switch.restart(&kept)?;
         match result {
-            Ok(missing) if missing.is_empty() => Ok(Exit::Done),
-            // The frame was printed, but some data is missing from it.
-            Ok(missing) => {
-                for MissingData { text, next } in missing {
-                    CliError::failed(text).with_hint(format!("run `{next}` for details")).print();
-                }
-                Ok(Exit::Partly)
-            }
+            Ok(outcome) => Ok(report(outcome)),
             Err(e @ TopError::Unanswered(_)) => {
                 let error = CliError::failed(e.to_string()).with_exit(Exit::Unreachable);
                 Err(ClientError::Unreachable { tried: Vec::new() }.hint().into_iter().fold(error, CliError::with_hint))
             }
             Err(e) => Err(top_error(&e)),
         }
+    }
+}
+
+/// Prints what is wrong with a frame's cluster, and returns the exit code that `health` has for that.
+fn report(tui::Outcome { failures, missing }: tui::Outcome) -> Exit {
+    let print = |text: String, next: &str| CliError::failed(text).with_hint(format!("run `{next}` for details")).print();
+
+    // A failure that hides data is among the missing data too.
+    for failure in failures.iter().filter(|failure| !failure.hides_data()) {
+        print(failure.to_string(), "logbus health");
+    }
+    for MissingData { text, next } in &missing {
+        print(text.clone(), next);
+    }
+
+    match (failures.is_empty(), missing.is_empty()) {
+        (false, _) => Exit::ConditionFails,
+        (true, false) => Exit::Partly,
+        (true, true) => Exit::Done,
     }
 }
 

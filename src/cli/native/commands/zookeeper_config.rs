@@ -129,10 +129,10 @@ pub(crate) fn refuse_for_new_node(properties: &Properties) -> Result<(), CliErro
     if let Ok((config, _)) = BrokerConfig::from_properties(properties) {
         refuse_zookeeper_data(properties, &config.log_dirs())?;
         if has_metadata_log(&config.metadata_log_dir()) {
-            note!(
-                "warning: this node is a cluster of its own, and shares no topics with other brokers that have the same \
-                 zookeeper.connect; see \"Files from the ZooKeeper era\" in docs/broker/migration.md"
-            );
+            crate::note::warning(&logbus_model::Warning::observation(
+                "this node is a cluster of its own, and shares no topics with other brokers that have the same \
+                 zookeeper.connect; see \"Files from the ZooKeeper era\" in docs/broker/migration.md",
+            ));
             return Ok(());
         }
     }

@@ -20,6 +20,7 @@ use logbus_model::{Offset, plural};
 use logbus_offline::comparison::{Comparison, have_same_latest_records};
 use logbus_offline::dump::DumpError;
 use logbus_record_io::dump_log::problem_json;
+use logbus_model::Warning;
 
 #[derive(Serialize)]
 struct Row {
@@ -115,10 +116,9 @@ impl Run<'_> {
         }
         for replica in replicas.iter().filter(|replica| replica.is_outdated()) {
             let dir = line_for_err(&replica.dir.display().to_string()).to_string();
-            writeln!(
-                self.err,
-                "warning: {dir} changed while it was read, so this result may be wrong; stop its broker"
-            )?;
+            writeln!(self.err, "error: {dir} changed while it was read, so this result may be wrong")?;
+            writeln!(self.err, "hint: stop its broker, and compare again")?;
+            self.damage.has_problems = true;
         }
 
         let are_same = rows.iter().all(Row::matches_longest);
@@ -242,35 +242,31 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
     let name = longest.replica.display();
     let mut lines = vec![format!("The longest intact replica is {name}.")];
     if !longest.problems.is_empty() {
-        lines.push(format!("warning: it has {} too; see above", plural(longest.problems.len(), "problem")));
+        lines.push(Warning::observation(format!("it has {} too; see above", plural(longest.problems.len(), "problem"))).line());
     }
 
     for row in rows {
         let other = row.replica.display();
         if let Some(from) = row.only_here_from {
-            lines.push(format!(
-                "warning: {other} has records from offset {from} on that {name} lacks; keep a copy of it"
-            ));
+            lines.push(Warning::observation(format!("{other} has records from offset {from} on that {name} lacks; keep a copy of it"
+            )).line());
         }
         match row.same_latest_records {
             Some(true) => lines.push(format!("{other} differs from it only in what compaction has removed.")),
-            Some(false) => lines.push(format!(
-                "warning: some keys have another latest record in {other} than in {name}; keep a copy of both"
-            )),
+            Some(false) => lines.push(Warning::observation(format!("some keys have another latest record in {other} than in {name}; keep a copy of both"
+            )).line()),
             None => {}
         }
         if let Some(at) = row.fills_gap_at
             && !row.matches_longest()
         {
-            lines.push(format!(
-                "warning: {other} has records at offset {at}, where {name} has a gap from compaction or from a loss; keep a copy, but do not replay it"
-            ));
+            lines.push(Warning::observation(format!("{other} has records at offset {at}, where {name} has a gap from compaction or from a loss; keep a copy, but do not replay it"
+            )).line());
         }
         if row.first_offset < longest.first_offset && row.last_offset.is_some() {
-            lines.push(format!(
-                "warning: {other} has records below offset {}, where {name} starts",
+            lines.push(Warning::observation(format!("{other} has records below offset {}, where {name} starts",
                 longest.first_offset
-            ));
+            )).line());
         }
     }
     lines
@@ -285,8 +281,7 @@ fn log_start_warning(comparison: &Comparison, replicas: &[Replica], longest: &Re
     }
 
     let certainty = if start == known { "were" } else { "were probably" };
-    Some(format!(
-        "warning: the records below offset {start} {certainty} deleted, and a copy of the replica serves them unless \
+    Some(Warning::observation(format!("the records below offset {start} {certainty} deleted, and a copy of the replica serves them unless \
          it gets that log start offset"
-    ))
+    )).line())
 }

@@ -14,7 +14,7 @@ use logbus_model::{SuggestedCommand, plural};
 pub(super) struct Damage {
     /// Whether a path could not be read at all.
     pub(super) has_failed: bool,
-    has_problems: bool,
+    pub(super) has_problems: bool,
     /// The number of replicas in which something could not be verified.
     unverified: BTreeMap<Unverified, usize>,
 }

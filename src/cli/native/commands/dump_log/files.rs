@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use super::error::{ShowError, exception_message, print_error};
@@ -160,6 +161,32 @@ impl Run<'_> {
 }
 
 pub(super) fn can_dump(path: &Path) -> bool {
+    has_known_extension(path) || starts_with_batch(path)
+}
+
+/// Returns whether a file holds batches. A segment that was deleted or rescued has another name, so its content decides.
+fn has_batches(path: &Path) -> bool {
+    match path.extension().and_then(|extension| extension.to_str()) {
+        Some("log" | "checkpoint") => true,
+        _ => !has_known_extension(path) && starts_with_batch(path),
+    }
+}
+
+/// Returns whether a file was named as a segment before it got a suffix, or has a valid batch at its start.
+fn starts_with_batch(path: &Path) -> bool {
+    if let Some((_, kind, _)) = path.file_name().and_then(|name| parse_file_name(name.to_str()?)) {
+        return kind == FileKind::Log;
+    }
+
+    let mut is_batch = false;
+    let read = read_segment(&segment_of(path), false, &mut |item| {
+        is_batch = matches!(item, Item::Batch(..));
+        Err(Halt::Stop)
+    });
+    read.is_ok() && is_batch
+}
+
+fn has_known_extension(path: &Path) -> bool {
     let mut extensions = FileKind::ALL.into_iter().map(FileKind::extension).chain(["checkpoint"]);
     extensions.any(|known| path.extension().is_some_and(|extension| extension == known))
 }
@@ -229,7 +256,7 @@ impl DumpLog {
         if !path.try_exists()? {
             return Err(ShowError::NoSuchFile);
         }
-        if !matches!(path.extension().and_then(|extension| extension.to_str()), Some("log" | "checkpoint")) {
+        if !has_batches(path) {
             return self.dump_entries(path, out, err).map(|()| SegmentCheck::default());
         }
 
@@ -285,7 +312,9 @@ impl DumpLog {
         if writer.lossy_records > 0 {
             let count = plural(writer.lossy_records, "record");
             let name = path.display();
-            writeln!(err, "warning: {name}: CSV replaces the bytes that are not UTF-8 in {count}; -o json keeps them")?;
+            writeln!(err, "error: {name}: CSV has replaced the bytes that are not UTF-8 in {count}")?;
+            writeln!(err, "hint: -o json keeps them")?;
+            self.is_lossy.store(true, Ordering::Relaxed);
         }
         Ok(check)
     }

@@ -122,10 +122,15 @@ impl RemoteDump<'_> {
         work: &mut dyn FnMut(&mut Self, &Segment, &SegmentObjects) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         for segment in segments {
-            for warning in segment.warnings.iter().filter(|warning| warning.concerns(self.filter)) {
+            for irregularity in segment.irregularities.iter().filter(|found| found.concerns(self.filter)) {
                 self.out.flush()?;
-                writeln!(self.err, "warning: {}", line_for_err(&warning.text))?;
-                self.outcome.incomplete |= warning.is_incomplete;
+                let text = line_for_err(&irregularity.text).to_string();
+                if irregularity.is_incomplete {
+                    writeln!(self.err, "error: {text}")?;
+                    self.outcome.incomplete = true;
+                } else {
+                    writeln!(self.err, "{}", logbus_model::Warning::observation(text).line())?;
+                }
             }
             let done = match &segment.objects {
                 _ if !segment.may_match(self.filter) => continue,

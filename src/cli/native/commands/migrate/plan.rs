@@ -26,7 +26,7 @@ pub(super) fn run(args: &Args) -> Result<Exit, CliError> {
 
     for finding in findings.iter().filter(|finding| [POWER_CUT_CHECK, CLIENTS_CHECK].contains(&finding.check)) {
         let hint = finding.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
-        crate::note::warn(&[format!("{}{hint}", finding.detail)]);
+        crate::note::warning(&logbus_model::Warning::observation(format!("{}{hint}", finding.detail)));
     }
     check::verdict(args, &findings)
 }

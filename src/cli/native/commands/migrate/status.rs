@@ -16,7 +16,7 @@ pub(super) fn run(args: &Nodes) -> Result<Exit, CliError> {
 
     let names = || status.nodes.iter().map(|node| node.id.to_string()).collect();
     args.output.show("migration-status", &status, names, |_, _| table(&status))?;
-    crate::note::warn(warning.as_slice());
+    crate::note::warnings(warning.map(logbus_model::Warning::observation).as_slice());
 
     if let Some(error) = no_controller {
         return Err(error);

@@ -17,6 +17,7 @@ use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatError, FormatRequest, VoterEndpoint, format_storage};
 use logbus_model::{Properties, TimestampMs, Uuid};
 use logbus_wire::records::metadata::MetadataRecord;
+use logbus_model::Warning;
 
 /// Format a node's log directories
 ///
@@ -41,8 +42,11 @@ pub(crate) struct Args {
     /// Join an existing controller quorum instead of forming a single-node quorum
     #[arg(short = 'N', long)]
     no_initial_controllers: bool,
-    /// Fail instead of starting a separate cluster if the configuration names other controllers; for service managers
-    #[arg(long)]
+    /// Start a new quorum with this node as its only voter, although the configuration names other controllers
+    #[arg(short, long, conflicts_with = "no_initial_controllers")]
+    standalone: bool,
+    /// Never start a separate cluster if the configuration names other controllers; for service managers
+    #[arg(long, conflicts_with = "standalone")]
     unattended: bool,
     /// Create a SCRAM user, as SCRAM-SHA-256=[name=alice,password=secret]; may be repeated
     #[arg(short = 'S', long, value_name = "CREDENTIAL")]
@@ -82,21 +86,22 @@ impl Args {
             && config.controller_quorum_voters().is_empty()
             && config.has_role(Role::Controller);
         if names_other_controllers(&config) {
-            if known_cluster.is_none() {
-                self.refuse_or_warn(
-                    "the configuration names other controllers, but no cluster id was given; they reject a node with a different id",
-                    &block_on(cluster_id_hint(&config))?,
-                )?;
+            let starts_quorum = is_sole_voter && self.standalone;
+            if known_cluster.is_none() && !starts_quorum {
+                let problem = "the configuration names other controllers, but no cluster id was given; they reject a node with a different id";
+                return Err(CliError::failed(problem).with_hint(block_on(cluster_id_hint(&config))?));
             }
             if is_sole_voter && is_new_node {
                 if let Some(id) = &known_cluster {
                     block_on(refuse_second_quorum(&config, id))?.map_err(CliError::failed)?;
                 }
-                self.refuse_or_warn(
-                    "controller.quorum.bootstrap.servers names other controllers, but this node would be the only voter of its own quorum",
-                    "for a new cluster, format one controller with `logbus kafka-storage format --standalone`, and the others \
-                     with --no-initial-controllers; after a lost disk, see docs/broker/replace-a-node.md",
-                )?;
+                if !self.standalone {
+                    let problem = "controller.quorum.bootstrap.servers names other controllers, but this node would be the only voter of its own quorum";
+                    return Err(CliError::failed(problem).with_hint(
+                        "for a new cluster, format one controller with `logbus storage format --standalone`, and the \
+                         others with --no-initial-controllers; after a lost disk, see docs/broker/replace-a-node.md",
+                    ));
+                }
             }
         }
         let cluster_id = known_cluster.unwrap_or_else(|| Uuid::random().to_string());
@@ -125,9 +130,9 @@ impl Args {
         }
         let is_new_controller = is_new_node && config.has_role(Role::Controller);
         if !self.add_scram.is_empty() && !is_new_controller {
-            note!(
-                "warning: --add-scram only takes effect on a new controller; add users to a running cluster with `logbus users set-scram`"
-            );
+            crate::note::warning(&Warning::unused(
+                "--add-scram only takes effect on a new controller; add users to a running cluster with `logbus users set-scram`",
+            ));
         }
 
         let node_id = config.node_id();
@@ -139,16 +144,6 @@ impl Args {
             actions.detail("directory_id", id.to_string().into());
         }
         actions.finish("")
-    }
-
-    /// Fails with `--unattended`, and only warns otherwise. An operator may be formatting the first node of a new
-    /// cluster on purpose; a service manager cannot know that.
-    fn refuse_or_warn(&self, problem: &str, hint: &str) -> Result<(), CliError> {
-        if self.unattended {
-            return Err(CliError::failed(problem).with_hint(hint));
-        }
-        note!("warning: {problem}\nhint: {hint}");
-        Ok(())
     }
 
     fn load(&self) -> Result<BrokerConfig, CliError> {
@@ -169,7 +164,7 @@ impl Args {
         let (config, warnings) = BrokerConfig::from_properties(&properties)
             .map_err(|e| CliError::failed(e.to_string()).with_hint("see docs/reference/settings.md for all configs"))?;
         for warning in warnings {
-            note!("warning: {warning}");
+            crate::note::warning(&Warning::unused(warning.to_string()));
         }
         Ok(config)
     }

@@ -29,11 +29,11 @@ pub(super) struct Segment {
     pub(super) manifest: Value,
     /// Whether an earlier segment of the directory has some of its offsets.
     pub(super) overlaps: bool,
-    pub(super) warnings: Vec<Warning>,
+    pub(super) irregularities: Vec<Irregularity>,
 }
 
 /// An irregularity in a partition's directory.
-pub(super) struct Warning {
+pub(super) struct Irregularity {
     pub(super) text: String,
     /// The offsets that may be affected.
     offsets: Range<i64>,
@@ -41,7 +41,7 @@ pub(super) struct Warning {
     pub(super) is_incomplete: bool,
 }
 
-impl Warning {
+impl Irregularity {
     pub(super) fn concerns(&self, filter: &Filter) -> bool {
         intersects(&self.offsets, filter)
     }
@@ -125,7 +125,7 @@ async fn one_object(stem_url: &str, kind: ObjectKind) -> Result<Segment, CliErro
         Err(error) => (Err(error), Value::Null),
     };
     let objects = Some(objects);
-    Ok(Segment { name, stem_url, object: Some(kind), objects, manifest, overlaps: false, warnings: Vec::new() })
+    Ok(Segment { name, stem_url, object: Some(kind), objects, manifest, overlaps: false, irregularities: Vec::new() })
 }
 
 async fn directory(url: &str) -> Result<Vec<Segment>, CliError> {
@@ -143,16 +143,16 @@ async fn directory(url: &str) -> Result<Vec<Segment>, CliError> {
             ListedState::NoManifest => None,
         };
         let manifest = Value::Null;
-        let warnings = Vec::new();
-        segments.push(Segment { name, stem_url, object: None, objects, manifest, overlaps: false, warnings });
+        let irregularities = Vec::new();
+        segments.push(Segment { name, stem_url, object: None, objects, manifest, overlaps: false, irregularities });
     }
     segments.sort_rows_by_key(Segment::order);
-    segments.chunk_by_mut(|a, b| a.directory() == b.directory()).for_each(add_warnings);
+    segments.chunk_by_mut(|a, b| a.directory() == b.directory()).for_each(add_irregularities);
     Ok(segments)
 }
 
 /// Finds the gaps, overlaps and missing manifests among the ordered segments of one partition.
-fn add_warnings(segments: &mut [Segment]) {
+fn add_irregularities(segments: &mut [Segment]) {
     let known = segments.iter().filter(|segment| segment.description().is_some());
     let known: Vec<Range<i64>> = known.map(Segment::offsets).collect();
     // The offset up to which the earlier segments reach. It is unknown after an unreadable one.
@@ -167,14 +167,14 @@ fn add_warnings(segments: &mut [Segment]) {
                 false => "another attempt has its first offset",
             };
             let text = format!("skipped {}, which has no manifest: {cause}", ObjectKind::Log.key(&segment.stem_url));
-            segment.warnings.push(Warning { text, offsets, is_incomplete });
+            segment.irregularities.push(Irregularity { text, offsets, is_incomplete });
             continue;
         }
         let has_end = segment.description().is_some();
         match covered {
             Some(end) if end < offsets.start => {
                 let text = format!("no segment of {partition} has the offsets {end} to {}", offsets.start - 1);
-                segment.warnings.push(Warning { text, offsets: end..offsets.start, is_incomplete: true });
+                segment.irregularities.push(Irregularity { text, offsets: end..offsets.start, is_incomplete: true });
             }
             Some(end) if end > offsets.start && has_end => {
                 let shared = offsets.start..end.min(offsets.end);
@@ -185,7 +185,7 @@ fn add_warnings(segments: &mut [Segment]) {
                      their records may differ"
                 );
                 segment.overlaps = true;
-                segment.warnings.push(Warning { text, offsets: shared, is_incomplete: false });
+                segment.irregularities.push(Irregularity { text, offsets: shared, is_incomplete: false });
             }
             _ => {}
         }
