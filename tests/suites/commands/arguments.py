@@ -142,10 +142,19 @@ def generate(command: Command, names: Names, rng: Random) -> tuple[list[str], bo
     return words + OWN_LIMITS.get(command.name, []), unusual is not None
 
 
+def owned_prefixes(words: Sequence[str], directory: Path) -> tuple[str, ...]:
+    """Returns the prefixes of the topics that a command line may change."""
+    return owns(directory) if words[0] == "apply" and "--force" not in words else ("",)
+
+
+def owns(directory: Path) -> tuple[str, ...]:
+    return tuple(json.loads((directory / "manifest.json").read_text())["owns"])
+
+
 def selects_everything(words: Sequence[str], directory: Path) -> bool:
     """Returns whether a command line also names what belongs to the second team."""
     if words[0] == "apply":
-        return json.loads((directory / "manifest.json").read_text())["owns"] == [""]
+        return "" in owns(directory)
     is_for_brokers = any(word.startswith(("--broker", "--all-brokers")) for word in words)
     return is_for_brokers or any("*" in word for word in words)
 
@@ -174,11 +183,12 @@ def write_files(directory: Path, names: Names, rng: Random) -> None:
     replicas = rng.sample([1, 2, 3], rng.randint(1, 3))
     plan = {"version": 1, "partitions": [{"topic": name, "partition": 0, "replicas": replicas} for name in topics]}
     (directory / "plan.json").write_text(json.dumps(plan))
-    (directory / "offsets.csv").write_text("".join(f"{name},0,{rng.choice([0, 7])}\n" for name in topics))
+    offset = rng.choice([0, 7])
+    (directory / "offsets.csv").write_text("".join(f"{name},{index},{offset}\n" for name in topics for index in (0, 1)))
     configs = dict(config.split("=") for config in rng.sample(CONFIGS[1:], 1))
     wanted = {"partitions": rng.choice([2, 2, 60]), "configs": configs}
     manifest: dict[str, object] = {
-        "owns": [rng.choice(["", "__", "spare"])],
+        "owns": [rng.choice(["", "__", "spare"]), "fresh", *(topics if rng.random() < 0.7 else [])],
         "topics": {"fresh": {"partitions": 1}} | dict.fromkeys(topics, wanted),
     }
     if rng.random() < 0.5:

@@ -56,7 +56,7 @@ def interferences(changes: Difference, state: State) -> Iterator[Interference]:
     deleted = {name for name, (_, new) in partitions.items() if new is None}
     for name in (name for name in created if Key("partitions", name) in state):
         more = str(state[Key("partitions", name)] + 1)
-        yield Interference("new topic", ["topics", "alter", name, "--partitions", more])
+        yield Interference("new topic", ["topics", "alter", name, "--partitions", more, "--execute"])
         yield Interference("new topic", ["configs", "set", "--topic", name, "segment.ms=86400000"])
         yield Interference("new topic", ["produce", name, "--key-separator", ":"])
     for key, values in changes.items():
@@ -82,7 +82,7 @@ def commands(key: Key, taken: tuple[Any, Any], state: State) -> Iterator[list[st
         option = "--topic" if key.detail[0] == TOPIC else "--broker"
         resource = f"{option}={key.name}" if key.name else "--all-brokers"
         for value in set(CONFIGS.get(key.detail[1], ())) - set(taken):
-            yield ["configs", "set", resource, f"{key.detail[1]}={value}"]
+            yield ["configs", "set", resource, f"{key.detail[1]}={value}", "--execute"]
     elif key.kind == "quota":
         entity, name = key.detail
         options = [

@@ -82,7 +82,9 @@ SETUP = (
         f"seq 60 | sed 's/.*/key-&:{{\"amount\":&}}/' | logbus produce {t} -k :"
         for t in ("orders", "payments", "clicks")
     ),
-    "logbus groups reset-offsets billing --topic orders --to-offset 5 --execute",
+    # The last release runs these lines, and this tool creates a group in every release.
+    f"logbus kafka-consumer-groups --bootstrap-server {sandbox.BROKER} --group billing --topic orders"
+    " --reset-offsets --to-offset 5 --execute",
     *(f"logbus profiles create {name} {CONNECTION}" for name in ("prod", "staging")),
     "touch client.properties admin.properties alice.properties",
 )

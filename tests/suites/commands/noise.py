@@ -17,7 +17,7 @@ TASKS = (
     "logbus consume orders --from-beginning -n 3",
     "logbus lag billing",
     "logbus configs set --topic orders retention.ms=30d",
-    "logbus groups reset-offsets billing --topic orders --to-earliest --execute",
+    "logbus groups reset-offsets billing --topic orders --to-earliest --create --execute",
     "logbus undo last --yes",
     "logbus apply --file manifest.json --yes",
     "logbus topics delete invoices --yes",
@@ -26,7 +26,7 @@ MANIFEST = """echo '{"topics": {"refunds": {"partitions": 1}}}' > manifest.json"
 
 
 def stderr_lines(box: sandbox.Sandbox, line: str) -> list[str]:
-    """Returns the lines that stay on the screen, so a spinner or a countdown that is redrawn does not add up."""
+    """Returns the lines that stay on the screen, so a spinner that is redrawn does not add up."""
     result = box.run(f"{{ {line}\n}} >/dev/null", has_terminal=True, timeout_s=60)
     if result.code not in (0, 5):
         raise RuntimeError(f"{line} exited with {result.code}:\n{result.text}")

@@ -13,8 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 TIMEOUT_S = 120
-# A question, or the countdown before it. Both accept an answer.
-PROMPT = re.compile(r"\[y/N\]|\? Going ahead in \d+s")
+PROMPT = re.compile(r"\[y/N\]")
 # Stands for the exit code of a command that did not end in time.
 HANGS = -1000
 
@@ -74,7 +73,7 @@ def run_on_terminal(
             if not (part := read(ours)):
                 break
             output += part
-            # A countdown redraws its line, which is still the same question.
+            # The echo of the answer is on the line of its question.
             line = output.rfind(b"\n") + 1
             if reply and line != answered and PROMPT.search(output[line:].decode(errors="replace")):
                 answered = line

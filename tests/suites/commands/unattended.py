@@ -1,15 +1,15 @@
 """Runs commands on a terminal that nobody types in, as under `ssh -tt` or `docker run -t`.
 
-A command that acted at once in 0.4.0 shows a countdown, and then acts. A [y/N] question keeps waiting, and changes
-nothing. All commands run at the same time, each on its own resource.
+Silence is a no: a question keeps waiting, and changes nothing. A command that cannot ask is refused, and a confirmed or
+harmless one acts without a question. All commands run at the same time, each on its own resource.
 """
 
 import argparse
 import json
 import signal
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
+from enum import Enum
 from pathlib import Path
 from typing import NamedTuple
 
@@ -18,10 +18,15 @@ from tests.suites.commands import effects, shell
 from tests.suites.commands.fixtures import CONFIGS, Fixtures
 from tests.suites.commands.state import TOPIC, Key
 
-COUNTDOWN_S = 10
 # Leaves time for a slow machine to start the commands and to make their changes.
 TIMEOUT_S = 25
 SHA_256, SHA_512 = 1, 2
+
+
+class Outcome(Enum):
+    WAITS = "wait for the answer"
+    REFUSES = "refuse"
+    ACTS = "act without a question"
 
 
 class Case(NamedTuple):
@@ -29,7 +34,7 @@ class Case(NamedTuple):
     line: str
     # The part of the state that the command would change.
     key: Key
-    acts: bool = True
+    expected: Outcome = Outcome.WAITS
 
 
 CASES = (
@@ -47,11 +52,14 @@ CASES = (
     Case(
         'timeout 60 "$BINARY" topics alter timed --partitions 4 -b "$SERVERS" --command-config "$FILE"; exit $?',
         Key("partitions", "timed"),
+        Outcome.REFUSES,
     ),
-    Case("echo record | logbus produce missing", Key("partitions", "missing")),
-    Case("logbus configs set --topic set retention.ms=1000", Key("config", "set", (TOPIC, "retention.ms")), False),
-    Case("logbus topics alter altered -c retention.ms=1000", Key("config", "altered", (TOPIC, "retention.ms")), False),
-    Case("logbus apply --file shorten.json", Key("partitions", "applied"), False),
+    Case("echo record | logbus produce missing", Key("partitions", "missing"), Outcome.REFUSES),
+    Case("logbus configs set --topic set retention.ms=1000", Key("config", "set", (TOPIC, "retention.ms"))),
+    Case("logbus topics alter altered -c retention.ms=1000", Key("config", "altered", (TOPIC, "retention.ms"))),
+    Case("logbus apply --file shorten.json", Key("partitions", "applied")),
+    Case("logbus topics alter agreed --partitions 4 --execute", Key("partitions", "agreed"), Outcome.ACTS),
+    Case("logbus configs set --topic kept retention.ms=30d", Key("config", "kept", (TOPIC, "retention.ms")), Outcome.ACTS),
 )
 FILES = {
     "password": "new",
@@ -60,20 +68,10 @@ FILES = {
 }
 
 
-def violation(case: Case, result: shell.Result, seconds: float, has_changed: bool) -> str | None:
-    # With its input from a pipe, a command may take itself for part of a script.
-    must_ask = "|" not in case.line
-    if must_ask and not result.has_asked:
-        return "it did not ask"
-    if not case.acts:
-        return None if result.code == shell.HANGS and not has_changed else "it did not wait for the answer"
-    if result.code == shell.HANGS:
-        return "it hangs"
-    if "[y/N]" in result.text:
-        return "it showed No as the default, and went ahead"
-    if result.code != 0 or not has_changed:
-        return f"it did not make the change (exit code {result.code})"
-    return f"it acted after only {seconds:.1f} s" if result.has_asked and seconds < COUNTDOWN_S - 1 else None
+def outcome(result: shell.Result, has_changed: bool) -> Outcome | None:
+    if result.has_asked:
+        return Outcome.WAITS if result.code == shell.HANGS and not has_changed else None
+    return {(0, True): Outcome.ACTS, (1, False): Outcome.REFUSES}.get((result.code, has_changed))
 
 
 def main() -> int:
@@ -87,27 +85,25 @@ def main() -> int:
     with Cluster(users=[], configs=CONFIGS, **software) as cluster:
         isolate(cluster.home)
         fixtures = Fixtures(cluster)
-        fixtures.add_topics(["grown", "timed", "set", "altered", "applied"])
+        fixtures.add_topics(["grown", "timed", "set", "altered", "applied", "agreed", "kept"])
         fixtures.add_credential("erin", SHA_512)
         for name, text in FILES.items():
             (cluster.home / name).write_text(text)
         variables = {"BINARY": str(options.logbus), "SERVERS": cluster.bootstrap, "FILE": str(cluster.client_file())}
 
-        def run(case: Case) -> tuple[shell.Result, float]:
+        def run(case: Case) -> shell.Result:
             script = f'logbus() {{ "$BINARY" "$@" -b "$SERVERS" --command-config "$FILE"; }}; {case.line}'
-            start = time.monotonic()
-            result = shell.run_on_terminal(["sh", "-c", script], cluster.home, variables, None, TIMEOUT_S)
-            return result, time.monotonic() - start
+            return shell.run_on_terminal(["sh", "-c", script], cluster.home, variables, None, TIMEOUT_S)
 
         before = fixtures.inspector.state()
         with ThreadPoolExecutor(len(CASES)) as pool:
-            outcomes = list(pool.map(run, CASES))
+            results = list(pool.map(run, CASES))
         changes = effects.difference(before, fixtures.inspector.state())
     violations = 0
-    for case, (result, seconds) in zip(CASES, outcomes, strict=True):
-        if problem := violation(case, result, seconds, case.key in changes):
+    for case, result in zip(CASES, results, strict=True):
+        if outcome(result, case.key in changes) is not case.expected:
             violations += 1
-            print(f"FAILED {case.line}: {problem}\n{result.text}\n")
+            print(f"FAILED {case.line}: it did not {case.expected.value}\n{result.text}[exit code {result.code}]\n")
     print(f"{len(CASES)} commands on an unattended terminal: {violations} violations")
     return int(violations > 0)
 

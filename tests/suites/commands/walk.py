@@ -1,7 +1,8 @@
 """Runs every command with generated arguments on a populated cluster, and compares the cluster before and after.
 
 A read, a preview, a refusal and a read-only profile change nothing. A real run changes what its preview names, prints
-the same warnings, and asks on a terminal before a loss. `logbus undo` restores the state, and does so only once.
+the same warnings, and asks on a terminal before a loss. Whatever deletes records or cannot be undone needs `--execute` or
+a yes, and `apply` stays within its `owns`. `logbus undo` restores the state, and does so only once.
 A second user acts between a question and its answer, or before an undo, and their change is never lost.
 Every record, ACL and user outlives retention and compaction unless a preview has counted its deletion, and a second
 team loses nothing to a command that does not name it. Apache Kafka runs with a policy that refuses some topic configs.
@@ -31,6 +32,7 @@ from tests.suites.commands.arguments import Names
 from tests.suites.commands.effects import Difference, describe
 from tests.suites.commands.fixtures import CONFIGS, Fixtures
 from tests.suites.commands.shell import Result
+from tests.suites.commands.tally import ViolationError, require
 from tests.suites.commands.tree import Command, cluster_commands
 
 # The servers, and the commands that only save a cluster's address.
@@ -51,21 +53,12 @@ CORDON_DELAY_S = 6
 # The attempts to generate ordinary arguments with which a command changes something.
 ATTEMPTS = 4
 # The checks that a run must have exercised.
-CHECKS = ("read", "preview", "read-only", "refusal", "change", "warning", "loss", "deletion", "question", "undo")
+CHECKS = ("read", "preview", "read-only", "refusal", "change", "warning", "loss", "deletion", "gate", "question", "undo")
 JSON_CHECKS = ("preview", "change", "undo")
 # Those of the second user. A change of offsets or quotas asks no question.
 CHECKS_WITH_COLLEAGUE = ("redo", "config before an answer", *(f"{kind} before an undo" for kind in colleague.KINDS))
 # The further cases for a command that has not changed anything yet.
 EXTRA_CASES = 12
-
-
-class ViolationError(Exception):
-    pass
-
-
-def require(condition: object, problem: str) -> None:
-    if not condition:
-        raise ViolationError(problem)
 
 
 def envelope(result: Result) -> dict[str, object]:
@@ -111,19 +104,43 @@ class Walk:
         self, words: list[str], profile: str | None, reply: Callable[[], str] | None = None
     ) -> tuple[Result, Difference]:
         """Runs a command line, and returns what it has changed. With `reply`, it runs on a terminal."""
-        connection = ["-C", f"bench-{profile}" if words[0] == "bench" else profile] if profile else []
-        command = [self.logbus, *words, *connection]
+        command = self.command_line(words, profile)
         if reply is None:
             result = shell.run(command, self.directory, {}, "new\n")
         else:
             result = shell.run_on_terminal(command, self.directory, {}, reply)
+        return result, self.observe(command, result)
+
+    def command_line(self, words: list[str], profile: str | None) -> list[str]:
+        connection = ["-C", f"bench-{profile}" if words[0] == "bench" else profile] if profile else []
+        return [self.logbus, *words, *connection]
+
+    def observe(self, command: list[str], result: Result) -> Difference:
+        """Returns what a command that has just ended has changed."""
         self.history.append(f"$ {shlex.join(command[1:])}\n{result.text[:1500]}[exit code {result.code}]")
+        changes = self.changes()
+        require(result.code != shell.HANGS, "the command hangs")
+        require(0 <= result.code <= 5, "the command crashed")
+        return changes
+
+    def changes(self) -> Difference:
+        """Returns what has changed since the last call."""
         before, self.state = self.state, self.fixtures.inspector.state()
         changes = effects.difference(before, self.state)
         self.has_lost_coordinator |= bool(effects.damage_to_coordinators(changes))
-        require(result.code != shell.HANGS, "the command hangs")
-        require(0 <= result.code <= 5, "the command crashed")
-        return result, changes
+        return changes
+
+    def reset(self) -> None:
+        """Puts the fixtures back for the next case."""
+        shutil.rmtree(self.cluster.home / "state/logbus/undo", ignore_errors=True)
+        self.state = self.fixtures.restore(self.state)
+
+    def fill_in(self, words: list[str]) -> list[str]:
+        """Replaces the placeholders for values that only the running cluster knows."""
+        hmac = next((key.detail for key in self.state if key.kind == "token"), "AAAA")
+        broker = next((word[-1] for word in words if word.startswith("--broker=")), "1")
+        log_dir = self.cluster.nodes[int(broker) if broker in arguments.BROKERS else 1].home / "data2"
+        return [word.replace("{hmac}", hmac).replace("{log_dir}", str(log_dir)) for word in words]
 
     def unchanged(self, check: str, words: list[str], profile: str) -> Result:
         result, changes = self.step(words, profile)
@@ -140,10 +157,7 @@ class Walk:
 
     def run(self, case: Case) -> None:
         self.history.clear()
-        hmac = next((key.detail for key in self.state if key.kind == "token"), "AAAA")
-        broker = next((word[-1] for word in case.words if word.startswith("--broker=")), "1")
-        log_dir = self.cluster.nodes[int(broker) if broker.isdigit() else 1].home / "data2"
-        words = [word.replace("{hmac}", hmac).replace("{log_dir}", str(log_dir)) for word in case.words]
+        words = self.fill_in(case.words)
         profile = "protected" if case.is_protected else "full"
         if case.is_json:
             self.change_with_json(case, words, profile)
@@ -176,13 +190,21 @@ class Walk:
         elif changes:
             lost = effects.losses(changes, before)
             require(not (lost and has_terminal), f"it lost {lost} on a terminal without asking")
+            destroyed = self.destroyed(before)
+            require(not destroyed, f"without a confirmation, it destroyed {destroyed}")
         elif case.command.confirmation:
             result, changes = self.step(confirmed, profile)
+            self.counts["gate"] += bool(self.destroyed(before))
         self.check_run(case, preview, result, before)
         self.check_undo(case, before, last_id)
         if case.colleague and result.has_asked and changes and not self.has_lost_coordinator:
             self.state = self.fixtures.restore(self.state)
             self.answer_late(words, profile, changes, case.colleague)
+
+    def destroyed(self, before: effects.State) -> str:
+        """Describes the deleted records and the permanent changes since the state `before`."""
+        deleted = [one for one in deletions.find(before, self.state, self.fixtures.planted) if one.kind == "records"]
+        return str(deleted) if deleted else describe(effects.permanent(effects.difference(before, self.state)))
 
     def change_with_json(self, case: Case, words: list[str], profile: str) -> None:
         words = [*words, "-o", "json"]
@@ -311,6 +333,8 @@ class Walk:
         require(not case.has_empty_name, f"an empty name selected something: {changed}")
         damage = effects.damage_to_coordinators(changes)
         require(not damage or case.command.name == "topics delete", f"it damaged a coordinator: {describe(damage)}")
+        outside = effects.outside(changes, arguments.owned_prefixes(case.words, self.directory))
+        require(not outside, f"it changed a topic outside `owns`: {describe(outside)}")
         others = effects.unannounced(changes, preview.text + " ".join(case.words))
         require(not others, f"its preview does not name: {describe(others)}")
         differing = effects.warnings(preview.text) ^ effects.warnings(result.text)
@@ -449,8 +473,7 @@ def walk(options: argparse.Namespace, pending: Iterator[tuple[Command, Names, Ra
             walker.attempt(case, options.seed)
             if walker.has_lost_coordinator:
                 return False
-            shutil.rmtree(cluster.home / "state/logbus/undo", ignore_errors=True)
-            walker.state = walker.fixtures.restore(walker.state)
+            walker.reset()
     return True
 
 
