@@ -36,7 +36,7 @@ pub use scram::ScramMechanism;
 pub use suggested_command::{SuggestedCommand, shell_quoted, shell_word};
 pub use topic::{
     OFFSETS_TOPIC, PartitionId, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicName, TopicNameError, TopicPartition,
-    java_string_hash, partition_for_coordinator, partition_for_key,
+    java_key_hash, java_string_hash, partition_for_coordinator, partition_for_key,
 };
 pub use visible::{visible, visible_line};
 pub use warning::{Harmless, Warning};

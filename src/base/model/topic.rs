@@ -117,10 +117,14 @@ pub fn partition_for_coordinator(key: &str, partitions: i32) -> PartitionId {
     java_string_hash(key).checked_abs().unwrap_or(0) % partitions.max(1)
 }
 
-/// Returns the partition that the Java client's default partitioner chooses for a key: murmur2 with the sign bit
-/// masked.
+/// Returns the partition that the Java client's default partitioner chooses for a key.
 pub fn partition_for_key(key: &[u8], partitions: i32) -> PartitionId {
-    (murmur2(key) & 0x7fff_ffff) % partitions.max(1)
+    java_key_hash(key).cast_signed() % partitions.max(1)
+}
+
+/// Returns the hash of that partitioner: murmur2 with the sign bit masked.
+pub fn java_key_hash(key: &[u8]) -> u32 {
+    murmur2(key).cast_unsigned() & 0x7fff_ffff
 }
 
 /// Computes the Java client's `Utils.murmur2`: 32 bits, with seed 0x9747b28c.

@@ -495,14 +495,14 @@ impl Cluster {
         self.metadata(Topics::Named(topics)).await.map(drop)
     }
 
-    /// Like [`Cluster::refresh_leaders`], for producers: a deleted topic is recreated if the cluster auto-creates
-    /// topics. Does not wait for it to have a leader.
+    /// Like [`Cluster::refresh_leaders`], for producers, which may have a deleted topic created again. Does not wait
+    /// for it to have a leader.
     ///
     /// # Errors
     /// [`ClientError`] if no broker responds.
-    pub(crate) async fn refresh_or_create(&self, topics: &[String]) -> Result<()> {
+    pub(crate) async fn refresh_at_once(&self, topics: Topics<'_>) -> Result<()> {
         let mut backoff = Backoff::new(&self.inner.config);
-        self.fetch_metadata_from_any(Topics::NamedOrCreated(topics), &mut backoff).await.map(drop)
+        self.fetch_metadata_from_any(topics, &mut backoff).await.map(drop)
     }
 
     /// Groups items by the leader of their partition. The second value has the items without a known leader.

@@ -5,6 +5,7 @@
 //! request and needs no lock.
 
 mod partition_queue;
+mod partitioner;
 mod request;
 mod settings;
 mod transaction;
@@ -14,6 +15,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use partition_queue::{Batch, PartitionQueue};
+pub use partitioner::Partitioner;
 use request::{can_retry, find, is_out_of_order, request};
 pub use settings::ProducerConfig;
 use transaction::{MAX_EXPLICIT_PRODUCE_VERSION, Protocol, Transaction};
@@ -21,7 +23,7 @@ use transaction::{MAX_EXPLICIT_PRODUCE_VERSION, Protocol, Transaction};
 use super::backoff::{next_random, seed};
 use super::{ClientError, Cluster, Result, Target, Topics};
 use crate::BoxFuture;
-use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs, partition_for_key};
+use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs};
 use logbus_tasks::JoinSet;
 use logbus_wire::batch::{BuilderOptions, RecordToWrite};
 use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
@@ -134,7 +136,12 @@ impl Producer {
         std::mem::take(&mut self.deliveries)
     }
 
-    /// Gets a producer id and the topic's metadata, creating the topic if the cluster auto-creates topics.
+    /// Sets the partitioner of the records that follow.
+    pub const fn set_partitioner(&mut self, partitioner: Partitioner) {
+        self.config.partitioner = Some(partitioner);
+    }
+
+    /// Gets a producer id and the topic's metadata. See [`ProducerConfig::creates_topics`] for a missing topic.
     ///
     /// # Errors
     /// [`ClientError`] if the topic does not exist or the cluster does not respond.
@@ -164,7 +171,7 @@ impl Producer {
             }
             if !self.topics.contains_key(topic) {
                 let names = [topic.to_owned()];
-                let metadata = self.cluster.metadata(Topics::NamedOrCreated(&names)).await?;
+                let metadata = self.cluster.metadata(self.topics_named(&names)).await?;
                 let found = metadata.topics.into_values().next();
                 let error = found.as_ref().map_or(ErrorCode::UnknownTopicOrPartition, |t| t.error);
                 if !error.is_ok() {
@@ -177,6 +184,10 @@ impl Producer {
             }
             Ok(())
         })
+    }
+
+    const fn topics_named<'a>(&self, names: &'a [String]) -> Topics<'a> {
+        if self.config.creates_topics { Topics::NamedOrCreated(names) } else { Topics::Named(names) }
     }
 
     /// Appends a record to its batch and returns its partition. Waits while the buffer is full.
@@ -210,10 +221,10 @@ impl Producer {
         let batch_size = self.config.batch_size;
         let Some(topic) = self.topics.get_mut(record.topic) else { return Ok(-1) };
         let count = topic.queues.len();
-        let index = match (record.partition, record.key) {
-            (Some(partition), _) => usize::try_from(partition).unwrap_or(usize::MAX),
-            (None, Some(key)) => partition_for_key(key, count as i32) as usize,
-            (None, None) => {
+        let partitioner = self.config.partitioner.unwrap_or_default();
+        let index = match record.partition.or_else(|| partitioner.partition(record.key, count as i32)) {
+            Some(partition) => usize::try_from(partition).unwrap_or(usize::MAX),
+            None => {
                 // Stay with one partition for a batch's worth of bytes, so that batches fill (KIP-480, KIP-794).
                 if topic.sticky_bytes >= batch_size && count > 1 {
                     let step = 1 + next_random(&mut self.rng_state) as usize % (count - 1);
@@ -342,7 +353,7 @@ impl Producer {
             }
             if self.stale {
                 let names: Vec<String> = self.topics.keys().cloned().collect();
-                match self.cluster.refresh_or_create(&names).await {
+                match self.cluster.refresh_at_once(self.topics_named(&names)).await {
                     Err(e) if !e.is_unreachable() => return Err(e),
                     _ => self.stale = false,
                 }

@@ -14,6 +14,7 @@ use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
 use logbus_records::{Encoder, Part};
 use logbus_registry::Registered;
 use logbus_text::display;
+use logbus_transfer::keys;
 
 /// The delivery timeout, including retries.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,6 +46,8 @@ pub(crate) struct Encoded {
 pub struct Plan {
     record: Encoded,
     schemas: [Option<Registered>; 2],
+    /// The partition that the user or the key selects.
+    partition: Option<i32>,
 }
 
 impl Action for ProduceRecord {
@@ -75,7 +78,6 @@ impl Action for ProduceRecord {
     }
 
     async fn plan(&self, context: &Context, _: Purpose) -> Result<Plan> {
-        // The producer would create a topic that does not exist.
         let topic = topics::fetch(&context.cluster, &self.topic).await?;
         if let Some(index) = self.partition.filter(|index| topic.partitions.iter().all(|p| p.index != *index)) {
             let count = plural(topic.partitions.len(), "partition");
@@ -90,6 +92,11 @@ impl Action for ProduceRecord {
             plan.schemas[part as usize] = schema;
             plan.record.data[part as usize] = bytes.or_else(|| Some(text.clone().into_bytes()));
         }
+
+        plan.partition = match (self.partition, &plan.record.data[Part::Key as usize]) {
+            (None, Some(key)) => partition_of(context, &self.topic, key, topic.partitions.len() as i32).await?,
+            (partition, _) => partition,
+        };
         Ok(plan)
     }
 
@@ -98,7 +105,7 @@ impl Action for ProduceRecord {
     }
 
     async fn preview(&self, _: &Context, plan: &Plan) -> Result<(Report, ())> {
-        let mut report = plan.record.preview(&self.topic, self.partition);
+        let mut report = plan.record.preview(&self.topic, plan.partition);
         for part in [Part::Key, Part::Value] {
             let Some(Registered { version, subject, .. }) = &plan.schemas[part as usize] else { continue };
             report.lines.push(format!("the {} is encoded with version {version} of {subject}", part.name()));
@@ -107,13 +114,18 @@ impl Action for ProduceRecord {
     }
 
     async fn run(&self, context: &Context, plan: &Plan) -> Result<(Report, ())> {
-        Ok((send(context, &self.topic, self.partition, &plan.record).await?, ()))
+        Ok((send(context, &self.topic, plan.partition, &plan.record).await?, ()))
     }
 
     async fn verify(&self, _: &Context, _: &Plan, (): &()) -> Result<bool> {
         // All in-sync replicas have acknowledged the record.
         Ok(true)
     }
+}
+
+/// Returns the partition that the topic's producers choose for a key, unless they spread it.
+async fn partition_of(context: &Context, topic: &str, key: &[u8], count: i32) -> Result<Option<i32>> {
+    Ok(keys::partitioner_of(&context.cluster, topic).await?.partition(Some(key), count))
 }
 
 /// Encodes JSON with the latest schema of the topic's subject, if there is one.
@@ -160,6 +172,7 @@ async fn send(context: &Context, topic: &str, partition: Option<i32>, record: &E
     let config = ProducerConfig {
         linger: Duration::ZERO,
         delivery_timeout: DELIVERY_TIMEOUT,
+        creates_topics: false,
         report_deliveries: true,
         ..ProducerConfig::default()
     };

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::Partitioner;
 use crate::{ClientError, Properties, Result};
 use logbus_wire::compression::{Codec, Compression};
 
@@ -36,6 +37,10 @@ pub struct ProducerConfig {
     pub transactional_id: Option<String>,
     /// `transaction.timeout.ms`: how long a transaction may stay open before its coordinator aborts it.
     pub transaction_timeout_ms: i32,
+    /// librdkafka's `partitioner`. Without one, keys are hashed as in Java.
+    pub partitioner: Option<Partitioner>,
+    /// Whether a cluster that creates topics automatically may create a missing one.
+    pub creates_topics: bool,
     /// Whether to record each batch's result for [`super::Producer::take_deliveries`].
     pub report_deliveries: bool,
 }
@@ -58,6 +63,8 @@ impl Default for ProducerConfig {
             goes_on: false,
             transactional_id: None,
             transaction_timeout_ms: 60_000,
+            partitioner: None,
+            creates_topics: true,
             report_deliveries: false,
         }
     }
@@ -121,6 +128,10 @@ impl ProducerConfig {
         }
         let timeout = properties.number("transaction.timeout.ms")?;
         config.transaction_timeout_ms = timeout.unwrap_or(config.transaction_timeout_ms);
+        config.partitioner = match properties.get(Partitioner::CONFIG) {
+            Some(name) => Some(name.parse().map_err(ClientError::Config)?),
+            None => (properties.flag("partitioner.ignore.keys")? == Some(true)).then_some(Partitioner::Random),
+        };
         Ok(config)
     }
 }

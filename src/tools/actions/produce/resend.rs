@@ -7,7 +7,7 @@ use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, topics};
 use logbus_client::Isolation;
 use logbus_grants::{Privilege, Resource};
-use logbus_model::{SuggestedCommand, partition_for_key, Warning};
+use logbus_model::{SuggestedCommand, Warning};
 use logbus_ops::configs;
 use logbus_ops::tiering::protection;
 use logbus_records::framing::{Frame, is_id_header};
@@ -28,7 +28,7 @@ pub struct ResendRecord {
     pub offset: i64,
     /// The topic of the copy: that of the original, or the origin that its headers name.
     pub destination: String,
-    /// The new key, if it was edited: JSON if the original has a schema, and otherwise text.
+    /// The new key, if it was edited: JSON if the original or the destination has a schema, and otherwise text.
     pub key: Option<String>,
     /// The new value, likewise.
     pub value: Option<String>,
@@ -44,8 +44,6 @@ pub struct Resend {
     partition: i32,
     /// Whether a new key has selected another partition.
     is_moved_by_key: bool,
-    /// Whether the default partitioner has placed a new key, although it does not explain the original's partition.
-    is_partitioner_in_doubt: bool,
 }
 
 impl ResendRecord {
@@ -97,7 +95,7 @@ impl ResendRecord {
         policy.is_none_or(|policy| policy.contains("compact"))
     }
 
-    /// Encodes an edit as the original was encoded: with the same schema, or as text.
+    /// Encodes an edit with the original's schema, or else with the destination's latest one. Without either, it is text.
     async fn encode(&self, context: &Context, part: Part, edit: &str, original: &Encoded) -> Result<Vec<u8>> {
         let refusal = |reason: &str| {
             ActionError::usage(format!("the {} cannot be edited, because {reason}", part.name()))
@@ -109,7 +107,10 @@ impl ResendRecord {
         let data = original.data[part as usize].as_deref().unwrap_or_default();
         let (id, frame) = match Frame::find(data, None) {
             Some(frame @ Frame { id: SchemaId::Id(id), .. }) => (id, frame),
-            None if str::from_utf8(data).is_ok() => return Ok(edit.into()),
+            None if str::from_utf8(data).is_ok() => {
+                let encoded = super::encode(context, &self.destination, part, edit).await?;
+                return Ok(encoded.map_or_else(|| edit.into(), |(_, bytes)| bytes));
+            }
             _ => return Err(refusal("it is binary")),
         };
         let registry = context.registry.as_ref().ok_or_else(|| refusal("no Schema Registry is configured"))?;
@@ -173,7 +174,6 @@ impl Action for ResendRecord {
             protection::check_destination(&self.destination)?;
         }
 
-        // The producer would create a topic that does not exist.
         let count = topics::fetch(&context.cluster, &self.destination).await?.partitions.len() as i32;
         let old_partition = origin.map_or(self.partition, |origin| origin.partition(count, self.partition, old_key));
 
@@ -181,10 +181,11 @@ impl Action for ResendRecord {
         let new_key = record.data[Part::Key as usize].as_deref().filter(|key| Some(*key) != old_key);
 
         // Later records and tombstones with the new key must reach the copy.
-        let partition = new_key.map_or(old_partition, |key| partition_for_key(key, count));
-        let is_partitioner_in_doubt =
-            new_key.is_some() && old_key.is_some_and(|key| partition_for_key(key, count) != old_partition);
-        Ok(Resend { record, partition, is_moved_by_key: partition != old_partition, is_partitioner_in_doubt })
+        let partition = match new_key {
+            Some(key) => super::partition_of(context, &self.destination, key, count).await?.unwrap_or(old_partition),
+            None => old_partition,
+        };
+        Ok(Resend { record, partition, is_moved_by_key: partition != old_partition })
     }
 
     fn resources(&self, _: &Resend) -> Resources {
@@ -192,7 +193,7 @@ impl Action for ResendRecord {
     }
 
     async fn preview(&self, context: &Context, resend: &Resend) -> Result<(Report, ())> {
-        let Resend { record, partition, is_moved_by_key, is_partitioner_in_doubt } = resend;
+        let Resend { record, partition, is_moved_by_key } = resend;
         let mut report = record.preview(&self.destination, Some(*partition));
         report.lines.push(match &self.edited_parts()[..] {
             [] => format!("it is an exact copy of offset {}, with a new timestamp", self.offset),
@@ -205,12 +206,6 @@ impl Action for ResendRecord {
             report.lines.push(format!("the dead letter stays in {}, so a later redrive also sends it", self.topic));
         }
 
-        if *is_partitioner_in_doubt {
-            report.warnings.push(Warning::observation(format!(
-                "the original is not in the partition that Java's default partitioner chooses for its key; if the \
-                 producers use another partitioner, their records with the new key may not be in partition {partition}"
-            )));
-        }
         if record.data.iter().all(Option::is_some) && self.may_be_compacted(context).await {
             report.warnings.push(Warning::effect(format!(
                 "in a compacted topic, it replaces every record with its key in partition {partition}, even a newer one"

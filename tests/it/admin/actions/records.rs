@@ -25,8 +25,8 @@ fn deletes_exactly_the_previewed_records_and_names_the_groups_that_lose_some() {
     let setup = Setup::start(&[]).with_orders();
     let console = &setup.console;
     setup.tool_with_input("produce orders --partition 1", "a\nb\n");
-    setup.tool("groups reset-offsets slow --topic orders:0 --to-offset 1 --execute");
-    setup.tool("groups reset-offsets fast --topic orders --to-latest --execute");
+    setup.tool("groups reset-offsets slow --topic orders:0 --to-offset 1 --create --execute");
+    setup.tool("groups reset-offsets fast --topic orders --to-latest --create --execute");
     let preview = console.preview(&delete(json!({"partitions": [0], "offset": "4"})));
     assert_eq!((&preview["confirm_with"], &preview["is_destructive"]), (&json!("orders"), &json!(true)));
     assert_says(&preview, "warnings", "have not consumed all of the records: slow (3 unread).");
@@ -131,13 +131,11 @@ fn a_record_with_a_new_key_is_sent_to_the_partition_of_that_key() {
 
     let preview = setup.console.preview(&resend(old, 0, "cust-43"));
     assert_says(&preview, "lines", &format!("customers-{new}"));
-    assert!(!preview["warnings"].to_string().contains("partitioner"), "{preview:#}");
     setup.console.run(&preview);
     assert_eq!([old, new].map(keys), ["cust-42\n", "cust-43\n"]);
 
-    // Another partitioner has placed this record. Only a copy with the same key stays with it.
+    // Another partitioner has placed this record. A copy with the same key stays with it.
     setup.tool_with_input(&format!("produce customers -k : -p {new}"), "cust-42:silver\n");
-    assert_says(&setup.console.preview(&resend(new, 1, "cust-43")), "warnings", "another partitioner");
     setup.console.apply(&resend(new, 1, "cust-42"));
     assert_eq!(keys(new), "cust-43\ncust-42\ncust-42\n");
 }
