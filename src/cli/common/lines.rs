@@ -2,7 +2,9 @@
 //! ends at `\n`, `\r\n` or `\r`, as in Kafka's tools.
 
 use std::collections::VecDeque;
-use std::io::{self, BufRead, BufReader, IsTerminal as _, Read};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, IsTerminal as _, Read, Seek as _, SeekFrom};
+use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
@@ -52,22 +54,52 @@ pub enum ByteOrderMark {
     Keep,
 }
 
+/// Opens a file, or stdin without a path.
+pub fn open(path: Option<&Path>) -> io::Result<File> {
+    match path {
+        Some(path) => File::open(path),
+        None => io::stdin().as_fd().try_clone_to_owned().map(File::from),
+    }
+}
+
 /// Starts reading records. The channel closes at the end of the input.
 ///
 /// A line that is far longer than `max_request_size` yields [`LineTooLong`], and reading continues with the next line.
-pub fn read(path: Option<&Path>, mark: ByteOrderMark, max_request_size: usize) -> io::Result<mpsc::Receiver<Chunk>> {
-    let mut source: Box<dyn Read + Send> = match path {
-        Some(path) => Box::new(std::fs::File::open(path)?),
-        None => Box::new(io::stdin()),
-    };
-    if mark == ByteOrderMark::Decode {
-        source = Box::new(DecodingReader::new(source));
-    }
-
-    let max_line = max_request_size.saturating_add(MAX_LINE);
+pub fn read(file: File, mark: ByteOrderMark, max_request_size: usize) -> mpsc::Receiver<Chunk> {
     let (sender, receiver) = mpsc::channel(READ_AHEAD_CHUNKS);
-    std::thread::spawn(move || pump(source, max_line, |chunk| sender.blocking_send(chunk).is_ok()));
-    Ok(receiver)
+    std::thread::spawn(move || pump_file(&file, mark, max_request_size, &mut |chunk| sender.blocking_send(chunk).is_ok()));
+    receiver
+}
+
+/// Passes the chunks that [`read`] will return for a regular file to `visit`, until that returns `false`.
+pub fn scan(
+    file: &File,
+    mark: ByteOrderMark,
+    max_request_size: usize,
+    visit: &mut dyn FnMut(Chunk) -> bool,
+) -> io::Result<()> {
+    read_ahead(file, |file| pump_file(file, mark, max_request_size, visit))
+}
+
+/// Lets `read` read a regular file, and then restores its position. Redirected stdin need not be at its start.
+pub fn read_ahead<T>(mut file: &File, read: impl FnOnce(&File) -> T) -> io::Result<T> {
+    let position = file.stream_position()?;
+    let result = read(file);
+    file.seek(SeekFrom::Start(position))?;
+    Ok(result)
+}
+
+fn pump_file(file: &File, mark: ByteOrderMark, max_request_size: usize, emit: &mut dyn FnMut(Chunk) -> bool) {
+    let source: Box<dyn Read> = match mark {
+        ByteOrderMark::Decode => Box::new(decoded(file)),
+        ByteOrderMark::Keep => Box::new(file),
+    };
+    pump(source, max_request_size.saturating_add(MAX_LINE), emit);
+}
+
+/// Returns `source` without its byte order mark, and converted to UTF-8 if it has one.
+pub fn decoded(source: impl Read) -> impl Read {
+    DecodingReader::new(source)
 }
 
 /// Returns stdin as text, for reading commands or a single value.

@@ -1,4 +1,4 @@
-//! Shared code of the verifiable clients: JSON events and signal handling.
+//! Shared code of the verifiable clients: arguments and JSON events.
 
 pub mod consumer;
 pub mod producer;
@@ -8,7 +8,6 @@ use std::fmt;
 use std::io::{self, Write};
 
 use serde_json::Value;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use logbus_client::Properties;
 use logbus_kafka_common::cluster::load;
@@ -114,27 +113,6 @@ pub(crate) fn print(out: &mut dyn Write, line: &str) -> io::Result<()> {
     report::event(line)?;
     writeln!(out, "{line}")?;
     out.flush()
-}
-
-/// Listeners for SIGTERM and SIGINT.
-pub(crate) struct ShutdownSignals {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl ShutdownSignals {
-    /// Starts listening for the signals.
-    pub(crate) fn listen() -> io::Result<ShutdownSignals> {
-        Ok(ShutdownSignals { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
-    }
-
-    /// Waits for a signal, and returns the exit code that a JVM would use for it.
-    pub(crate) async fn recv(&mut self) -> u8 {
-        tokio::select! {
-            _ = self.terminate.recv() => report::TERMINATED,
-            _ = self.interrupt.recv() => report::INTERRUPTED,
-        }
-    }
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use logbus_client::security::TlsFailure;
 use logbus_client::{ClientError, Cluster, Producer, Topics};
 use logbus_kafka_common::cluster::{Failure, is_coordinator_unavailable};
 use logbus_kafka_common::report;
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, Warning};
 
 /// Delay between two attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -32,7 +32,7 @@ pub(crate) fn is_retriable(error: &ClientError) -> bool {
 fn warn_once(cause: impl std::fmt::Display) {
     static HAS_WARNED: AtomicBool = AtomicBool::new(false);
     if !report::is_json() && !HAS_WARNED.swap(true, Ordering::Relaxed) {
-        print_err(&format!("warning: {cause}; retrying\n"));
+        print_err(&format!("{}\n", Warning::retry(format!("{cause}; retrying")).line()));
     }
 }
 

@@ -1,47 +1,67 @@
 //! Turns lines of input into records, and passes them to a producer.
 
+mod csv_rows;
+mod destination;
 mod dump_line;
 mod encoders;
+mod input;
 mod json_line;
+mod kcat_line;
 mod replay;
+mod text_line;
 
 use std::collections::HashMap;
 use std::fmt::Arguments;
+use std::fs::File;
 use std::path::Path;
 
-use self::dump_line::{DumpLine, SentOffsets};
+use self::csv_rows::CsvOptions;
+pub use self::destination::Destination;
+use self::dump_line::SentOffsets;
 pub use self::encoders::{Chosen, Encoders, no_registry};
-use self::json_line::JsonLine;
-pub use self::replay::ReplayCheck;
+use self::input::{Input, Source};
+use self::replay::ReplayCheck;
 use logbus_actions::ActionError;
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_cli_common::lines::{self, ByteOrderMark, LineTooLong};
-use logbus_client::{LocalBoxFuture, Producer, ProducerRecord};
+use logbus_client::{LocalBoxFuture, ProducerRecord};
+use logbus_model::{Warning, plural};
 use logbus_records::Part;
-use logbus_records::framing::is_id_header;
 
 /// A line's key and value; `None` is null.
 type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
 type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 
+/// The format of the input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum InputFormat {
+    /// A value, or a key and a value
+    Text,
+    /// A whole record, as `logbus consume -f json`, `logbus dump-log -p -o json` or `kcat -J` writes it
+    Json,
+    /// A header row, then rows that become JSON objects
+    Csv,
+}
+
 /// The input of `produce`, and how its lines become records.
 pub struct Sender<'a> {
     /// The topic to write to.
     pub topic: &'a str,
-    /// The file to read, or `None` for stdin.
+    /// The name of the input, or `None` for stdin.
     pub file: Option<&'a Path>,
     /// The meaning of a byte order mark in the input.
     pub mark: ByteOrderMark,
-    /// Whether a line is a whole record, as `consume -f json` writes it.
-    pub is_json: bool,
-    /// Whether to refuse indented JSON, and a separator that is evidently a key.
-    pub refuses_mistakes: bool,
-    /// Whether the partition that such a line names is ignored.
+    /// The format, if the user has named one. Otherwise it is text, but indented JSON is refused.
+    pub format: Option<InputFormat>,
+    /// Whether the partition that a JSON line names is ignored.
     pub repartition: bool,
-    /// The checks of the partitions and timestamps that such lines keep.
-    pub replay: Option<ReplayCheck>,
     /// The separator between the key and the value of a text line.
     pub key_separator: Option<&'a str>,
+    /// The CSV column with the key.
+    pub key_column: Option<&'a str>,
+    /// The CSV column with the value.
+    pub value_column: Option<&'a str>,
     /// The key of all records.
     pub key: Option<&'a str>,
     /// The partition of all records.
@@ -50,6 +70,10 @@ pub struct Sender<'a> {
     pub headers: &'a [(String, String)],
     /// The text that represents null.
     pub null: Option<&'a str>,
+    /// Whether to send keys to other partitions than the topic's producers do, and to trust a CSV header.
+    pub force: bool,
+    /// Whether to send records that the topic's retention may delete at once.
+    pub allow_partial: bool,
     /// Whether to report only warnings.
     pub quiet: bool,
     /// Prints a line for the user.
@@ -79,38 +103,55 @@ pub struct Totals {
     dumps: HashMap<String, SentOffsets>,
     /// Size of the lines that were sent.
     pub bytes: u64,
-}
-
-fn invalid(why: String) -> ActionError {
-    ActionError::failed(why).with_hint(
-        "a line must be a record as `logbus consume -f json` writes it; omit --input-format for plain values",
-    )
+    /// Whether a signal stopped the command before the end of its input.
+    pub is_cut_short: bool,
 }
 
 impl Sender<'_> {
-    /// Sends the lines until the input ends or the user presses Ctrl-C. The caller flushes the producer.
-    pub fn send_lines<'f>(
+    /// Sends the input until it ends or a signal arrives. The caller flushes the producer.
+    pub fn send_input<'f>(
         &'f self,
-        producer: &'f mut Producer,
-        encoders: &'f mut Encoders,
-        max_request_size: usize,
+        input: File,
+        to: &'f mut Destination,
+        interrupt: &'f Interrupt,
         sent: &'f mut Totals,
     ) -> LocalBoxFuture<'f, Result<(), ActionError>> {
-        Box::pin(self.read_and_send(producer, encoders, max_request_size, sent))
+        match self.format {
+            Some(InputFormat::Csv) => Box::pin(self.send_rows(input, to, interrupt, sent)),
+            _ => Box::pin(self.send_lines(input, to, interrupt, sent)),
+        }
     }
 
-    /// Sends one record with this value, in place of the lines. The caller flushes the producer.
+    /// Sends one record with this value, in place of the input. The caller flushes the producer.
     pub fn send_value<'f>(
         &'f self,
         value: &'f [u8],
-        producer: &'f mut Producer,
-        encoders: &'f Encoders,
+        to: &'f mut Destination,
         sent: &'f mut Totals,
     ) -> LocalBoxFuture<'f, Result<(), ActionError>> {
         Box::pin(async move {
-            self.send_text(self.split(value, 1)?, &self.added_headers(), producer, encoders).await?;
+            let fields = (self.key.map(str::as_bytes), self.unless_null(value));
+            self.send_text(fields, self.partition, &self.added_headers(), to).await?;
+
             sent.records += 1;
             sent.bytes += value.len() as u64;
+            Ok(())
+        })
+    }
+
+    /// Sends a tombstone for the key to each of these partitions, or by key if there are none.
+    pub fn send_tombstones<'f>(
+        &'f self,
+        partitions: &'f [i32],
+        to: &'f mut Destination,
+        sent: &'f mut Totals,
+    ) -> LocalBoxFuture<'f, Result<(), ActionError>> {
+        Box::pin(async move {
+            let by_key = partitions.is_empty().then_some(None);
+            for partition in partitions.iter().copied().map(Some).chain(by_key) {
+                self.send_text((self.key.map(str::as_bytes), None), partition, &self.added_headers(), to).await?;
+                sent.records += 1;
+            }
             Ok(())
         })
     }
@@ -119,303 +160,171 @@ impl Sender<'_> {
         self.headers.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes()))).collect()
     }
 
-    async fn read_and_send(
+    fn unless_null<'t>(&self, text: &'t [u8]) -> Option<&'t [u8]> {
+        (self.null.map(str::as_bytes) != Some(text)).then_some(text)
+    }
+
+    fn inform(&self, message: Arguments<'_>) {
+        if !self.quiet {
+            (self.note)(format_args!("note: {message}"));
+        }
+    }
+
+    async fn send_lines(
         &self,
-        producer: &mut Producer,
-        encoders: &mut Encoders,
-        max_request_size: usize,
+        file: File,
+        to: &mut Destination,
+        interrupt: &Interrupt,
         sent: &mut Totals,
     ) -> Result<(), ActionError> {
-        let file = self.file;
-        let mut input = lines::read(file, self.mark, max_request_size)
-            .map_err(|e| ActionError::file("open", file.unwrap_or(Path::new("stdin")), &e))?;
+        let source = Source::of(&file);
+        let mut replay = match self.format {
+            Some(InputFormat::Json) => Some(ReplayCheck::new(self, to).await),
+            _ => None,
+        };
+        if let Some(replay) = replay.as_ref().filter(|_| source == Source::File) {
+            replay.check_file(&file, to.max_request_size, interrupt)?;
+        }
+
+        let mut input = Input::new(lines::read(file, self.mark, to.max_request_size), source, interrupt);
         let headers = self.added_headers();
+        let skips_blank_lines = replay.is_some() || to.encoders.encodes_values();
         let mut all_text = true;
-        loop {
-            let chunk = tokio::select! {
-                chunk = input.recv() => chunk,
-                driven = producer.drive() => {
-                    driven?;
-                    continue;
-                }
-                _ = tokio::signal::ctrl_c() => None,
-            };
-            let Some(chunk) = chunk else { return Ok(()) };
-            if chunk.as_ref().is_err_and(LineTooLong::is) {
-                sent.lines += 1;
-                let message = format!("line {} is longer than max.request.size={max_request_size}", sent.lines);
-                return Err(ActionError::failed(message).with_hint(
-                    "each line becomes one record: check the input's line endings, or raise the limit with -X max.request.size=BYTES",
-                ));
+
+        while let Some(chunk) = input.next(&mut to.producer, sent).await? {
+            let chunk = chunk.map_err(|error| read_error(&error, sent.lines + 1, to.max_request_size))?;
+            if let Some(replay) = replay.as_ref().filter(|_| sent.lines == 0) {
+                replay.check_first_chunk(&chunk, to).await?;
             }
-            let chunk = chunk.map_err(|error| ActionError::io(&error))?;
+
             let is_text = !all_text || std::str::from_utf8(&chunk).is_ok();
             for line in lines::lines(&chunk) {
+                if interrupt.is_set() {
+                    sent.is_cut_short = true;
+                    return Ok(());
+                }
+
                 sent.lines += 1;
-                let line_number = sent.lines;
-                if lines::is_truncated(line, file) {
-                    (self.note)(format_args!("line {line_number} was not sent: {}", lines::TRUNCATED_BY_TERMINAL));
-                    (self.note)(format_args!("hint: use -f FILE or a pipe for longer lines"));
+                let number = sent.lines;
+                if lines::is_truncated(line, self.file) {
+                    (self.note)(format_args!("line {number} was not sent: {}", lines::TRUNCATED_BY_TERMINAL));
                     sent.truncated += 1;
                     continue;
                 }
-                if line_number == 1 && matches!(line.trim_ascii(), b"{" | b"[") && self.refuses_mistakes {
-                    let error = ActionError::failed("the input is indented JSON, but each line would become a record");
-                    return Err(error.with_hint(
-                        "--one-record sends it as one record, `jq -c` puts each value on one line, and \
-                         --input-format text sends the lines as they are",
-                    ));
-                }
-                if line_number == 1 && self.refuses_mistakes {
-                    self.check_separator_is_no_key(line)?;
+                if number == 1 && self.format.is_none() {
+                    check_not_indented(line)?;
                 }
                 if all_text && !is_text && std::str::from_utf8(line).is_err() {
                     all_text = false;
-                    if !self.quiet {
-                        (self.note)(format_args!(
-                            "note: line {line_number} is not valid UTF-8; its bytes are sent unchanged"
-                        ));
-                    }
+                    self.inform(format_args!("line {number} is not valid UTF-8; its bytes are sent unchanged"));
                 }
-                let is_json = self.is_json || encoders.encodes_values();
-                if is_json && line.trim_ascii().is_empty() && self.null.map(str::as_bytes) != Some(line) {
+                if skips_blank_lines && line.trim_ascii().is_empty() && self.unless_null(line).is_some() {
                     continue;
                 }
-                let result = if self.is_json {
-                    let mut converted = Vec::new();
-                    match self.read_json(line, &mut converted, sent) {
-                        Ok(Some(record)) => self.send_json(&record, line_number, &headers, producer, encoders).await,
-                        Ok(None) => continue,
-                        Err(error) => Err(error),
-                    }
-                } else {
-                    self.send_text(self.split(line, line_number)?, &headers, producer, encoders).await
-                };
-                result.map_err(|error| error.about(&format!("line {line_number}")))?;
-                if let Some(part) = encoders.take_changed() {
-                    sent.changed += 1;
-                    if sent.changed == 1 {
-                        (self.note)(format_args!(
-                            "warning: line {line_number}: the {} is sent with other bytes than were consumed",
-                            part.name()
-                        ));
-                        (self.note)(format_args!(
-                            "hint: it was edited, or it was serialized in another way; `consume --raw` gives an exact copy"
-                        ));
-                    }
+
+                let about_line = |error: ActionError| error.about(&format!("line {number}"));
+                if let Some(replay) = &mut replay {
+                    self.send_json(line, &headers, replay, to, sent).await.map_err(about_line)?;
+                } else if let Some((fields, size)) = self.split(line, number)? {
+                    self.send_text(fields, self.partition, &headers, to).await.map_err(about_line)?;
+                    sent.records += 1;
+                    sent.bytes += size as u64;
                 }
-                sent.records += 1;
-                sent.bytes += (line.len() - self.find_separator(line).map_or(0, |found| found.len())) as u64;
             }
         }
+        Ok(())
+    }
+
+    async fn send_rows(
+        &self,
+        file: File,
+        to: &mut Destination,
+        interrupt: &Interrupt,
+        sent: &mut Totals,
+    ) -> Result<(), ActionError> {
+        let source = Source::of(&file);
+        let options = CsvOptions {
+            key_column: self.key_column.map(str::to_owned),
+            value_column: self.value_column.map(str::to_owned),
+            null: self.null.map(str::to_owned),
+            value_type: to.encoders.value_type(),
+            max_row_bytes: to.max_request_size,
+            trusts_header: self.force,
+            has_fixed_key: self.key.is_some(),
+            note: None,
+        };
+        if source == Source::File {
+            csv_rows::check(&file, &options, interrupt)?;
+        }
+
+        let options = CsvOptions { note: (!self.quiet).then_some(self.note), ..options };
+        let mut input = Input::new(csv_rows::read(file, options), source, interrupt);
+        let headers = self.added_headers();
+        while let Some(row) = input.next(&mut to.producer, sent).await? {
+            let row = row?;
+            let key = self.key.or(row.key.as_deref()).map(str::as_bytes);
+            let value = row.value.as_deref().map(str::as_bytes);
+            let sending = self.send_text((key, value), self.partition, &headers, to);
+            sending.await.map_err(|error| error.about(&format!("line {}", row.lines.start)))?;
+
+            sent.lines = row.lines.end - 1;
+            sent.records += 1;
+            sent.bytes += [key, value].iter().flatten().map(|bytes| bytes.len() as u64).sum::<u64>();
+        }
+        Ok(())
     }
 
     async fn send_text(
         &self,
         (key, value): KeyAndValue<'_>,
+        partition: Option<i32>,
         headers: &[Header<'_>],
-        producer: &mut Producer,
-        encoders: &Encoders,
+        to: &mut Destination,
     ) -> Result<(), ActionError> {
-        let encode = |part, text: Option<&[u8]>| text.map_or(Ok(None), |text| encoders.encode_text(part, text));
+        let encode = |part, text: Option<&[u8]>| text.map_or(Ok(None), |text| to.encoders.encode_text(part, text));
         let encoded_key = encode(Part::Key, key)?;
         let encoded_value = encode(Part::Value, value)?;
         let key = encoded_key.as_deref().or(key);
         let value = encoded_value.as_deref().or(value);
-        let record =
-            ProducerRecord { topic: self.topic, partition: self.partition, timestamp: None, key, value, headers };
-        producer.send(&record).await?;
+
+        let record = ProducerRecord { topic: self.topic, partition, timestamp: None, key, value, headers };
+        if to.needs_partitioner(&record) {
+            to.choose_partitioner(self).await?;
+        }
+        to.producer.send(&record).await?;
         Ok(())
     }
+}
 
-    /// Parses a line of `consume` or of `dump-log`. Returns `None` for a line of a dump that is not sent, and counts it.
-    fn read_json<'a>(
-        &self,
-        line: &'a [u8],
-        converted: &'a mut Vec<u8>,
-        sent: &mut Totals,
-    ) -> Result<Option<JsonLine<'a>>, ActionError> {
-        let why = match JsonLine::parse(line) {
-            Ok(record) => return Ok(Some(record)),
-            Err(why) => why,
-        };
-        match dump_line::parse(line).ok_or(why).flatten().map_err(invalid)? {
-            DumpLine::Record(mut record, dir, offset) => {
-                let offsets = sent.dumps.entry(dir.clone()).or_default();
-                if let Some(offset) = offset.filter(|offset| !offsets.insert(*offset)) {
-                    return Err(ActionError::failed(format!("the dump repeats the offsets of {dir} at {offset}")).with_hint(
-                        "the earlier lines were sent; dump only one replica, or remove the field `offset` to send a line anyway",
-                    ));
-                }
-                if self.partition.is_none() && !self.repartition {
-                    let unknown = |why| ActionError::failed(why).with_hint("pass --partition N, or --repartition");
-                    record["partition"] = dump_line::partition_of(&dir, self.topic).map_err(unknown)?.into();
-                }
-                *converted = record.to_string().into_bytes();
-                return JsonLine::parse(converted).map(Some).map_err(invalid);
-            }
-            DumpLine::Other => {}
-            DumpLine::Hidden => sent.hidden += 1,
-            DumpLine::Undecided => sent.undecided += 1,
-            DumpLine::Loss => sent.losses += 1,
-        }
-        Ok(None)
-    }
-
-    async fn send_json(
-        &self,
-        line: &JsonLine<'_>,
-        line_number: u64,
-        added_headers: &[Header<'_>],
-        producer: &mut Producer,
-        encoders: &mut Encoders,
-    ) -> Result<(), ActionError> {
-        let mut headers = line.headers().map_err(invalid)?;
-        let mut encoded = [None, None];
-        for part in [Part::Key, Part::Value] {
-            let data = line.data(part).map_err(invalid)?;
-            if encoders.is_explicit(part)
-                && matches!(data, json_line::Data::Json(_) | json_line::Data::Decoded(_))
-                && !encoders.keeps_original(part, &data)
-            {
-                headers.retain(|(name, _)| !is_id_header(part, name));
-            }
-            let in_header = headers.iter().any(|(name, _)| is_id_header(part, name));
-            encoded[part as usize] = encoders.encode_data(part, data, in_header).await?;
-        }
-        let key = match self.key {
-            Some(key) => {
-                Some(encoders.encode_text(Part::Key, key.as_bytes())?.unwrap_or_else(|| key.as_bytes().to_vec()))
-            }
-            None => encoded[Part::Key as usize].take(),
-        };
-        let own_headers = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
-        let record = ProducerRecord {
-            topic: self.topic,
-            partition: self.partition.or(line.partition.filter(|_| !self.repartition)),
-            timestamp: line.timestamp().map_err(invalid)?,
-            key: key.as_deref(),
-            value: encoded[Part::Value as usize].as_deref(),
-            headers: &own_headers.chain(added_headers.iter().copied()).collect::<Vec<_>>(),
-        };
-        if let Some(replay) = &self.replay {
-            let misplaced = if self.partition.is_none() { replay.partition(line_number, &record) } else { None };
-            for message in misplaced.into_iter().chain(replay.timestamp(line_number, &record, self.quiet)) {
-                (self.note)(format_args!("{message}"));
-            }
-        }
-        producer.send(&record).await.map(drop).map_err(|error| {
-            let is_missing = error.code() == Some(logbus_model::ErrorCode::UnknownTopicOrPartition);
-            let error = ActionError::from(error);
-            if is_missing { error.with_hint("--repartition chooses partitions by key") } else { error }
+impl Totals {
+    /// Returns the warning about records that were encoded again, and now have other bytes.
+    pub fn changed_warning(&self) -> Option<Warning> {
+        let records = plural(self.changed, "record");
+        // Each record has the content that its line shows.
+        (self.changed > 0).then(|| {
+            Warning::effect(format!(
+                "{records} got other bytes than were consumed, because of an edit or another serializer; \
+                 `consume --raw` gives an exact copy"
+            ))
         })
     }
-
-    /// `\t` means a tab, as in a template of `consume`, unless the line has these two characters.
-    fn find_separator(&self, line: &[u8]) -> Option<std::ops::Range<usize>> {
-        let find = |text: &str| memchr::memmem::find(line, text.as_bytes()).map(|at| at..at + text.len());
-        let separator = self.key_separator?;
-        find(separator).or_else(|| (separator == "\\t").then(|| find("\t"))?)
-    }
-
-    /// Refuses a word as the separator if it is evidently a part of the value. In kcat and rpk, `-k` is the key.
-    fn check_separator_is_no_key(&self, line: &[u8]) -> Result<(), ActionError> {
-        let Some(separator) = self.key_separator.filter(|text| is_word(text)) else { return Ok(()) };
-        let Some(found) = self.find_separator(line) else { return Ok(()) };
-
-        let is_one_json_value =
-            serde_json::from_slice::<serde_json::Value>(line).is_ok_and(|value| value.is_object() || value.is_array());
-        let neighbors = [line[..found.start].last(), line[found.end..].first()];
-        let is_word_of_text = neighbors.iter().all(|byte| byte.is_none_or(u8::is_ascii_whitespace));
-        // People choose words such as `SEP` as separators, also between two JSON values.
-        let is_marker = found.start > 0 && separator.chars().all(|c| c.is_ascii_uppercase());
-        let is_field = !is_marker && neighbors.iter().all(|byte| byte.is_none_or(|byte| !byte.is_ascii_alphanumeric()));
-        if !is_one_json_value && !is_word_of_text && !is_field {
-            return Ok(());
-        }
-
-        let error =
-            ActionError::failed(format!("-k is the key separator, so line 1 would be cut in two at `{separator}`"));
-        let key = logbus_model::shell_word(separator);
-        Err(error.with_hint(format!(
-            "to set the key, use --key {key}; to split there all the same, add --input-format text"
-        )))
-    }
-
-    fn split<'a>(&'a self, line: &'a [u8], number: u64) -> Result<KeyAndValue<'a>, ActionError> {
-        let null = |text: &'a [u8]| (self.null.map(str::as_bytes) != Some(text)).then_some(text);
-        let Some(separator) = self.key_separator else {
-            return Ok((self.key.map(str::as_bytes), null(line)));
-        };
-        match self.find_separator(line) {
-            Some(found) => Ok((null(&line[..found.start]), null(&line[found.end..]))),
-            None => {
-                let shown: String = String::from_utf8_lossy(line).chars().take(60).collect();
-                Err(ActionError::failed(format!(
-                    "line {number} has no key: separator `{separator}` not found in `{shown}`"
-                ))
-                .with_hint("check --key-separator (-k), or use --key to give all records the same key"))
-            }
-        }
-    }
 }
 
-/// Returns whether a key separator looks like a key.
-pub fn is_word(separator: &str) -> bool {
-    separator.starts_with(|c: char| c.is_alphanumeric())
+fn read_error(error: &std::io::Error, line: u64, max_request_size: usize) -> ActionError {
+    if !LineTooLong::is(error) {
+        return ActionError::io(error);
+    }
+    ActionError::failed(format!("line {line} is longer than max.request.size={max_request_size}")).with_hint(
+        "each line becomes one record: check the input's line endings, or raise the limit with -X max.request.size=BYTES",
+    )
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_key_is_refused_as_the_separator_but_a_word_that_separates_is_not() {
-        let check = |separator, line: &str| {
-            Sender { key_separator: Some(separator), ..sender(None) }.check_separator_is_no_key(line.as_bytes())
-        };
-
-        assert!(check("user-7", r#"{"user":"user-7","cents":500}"#).is_err());
-        assert!(check("user-7", "an order of user-7").is_err());
-        assert!(check("SEP", r#"{"id":1}SEP{"cents":500}"#).is_ok());
-        assert!(check("SEP", "user-7SEPan order").is_ok());
-        assert!(check(":", r#"{"cents":500}"#).is_ok());
+fn check_not_indented(first_line: &[u8]) -> Result<(), ActionError> {
+    if !matches!(first_line.trim_ascii(), b"{" | b"[") {
+        return Ok(());
     }
-
-    fn sender(null: Option<&'static str>) -> Sender<'static> {
-        Sender {
-            topic: "clicks",
-            file: None,
-            mark: ByteOrderMark::Decode,
-            is_json: false,
-            refuses_mistakes: true,
-            repartition: false,
-            replay: None,
-            key_separator: Some(":"),
-            key: None,
-            partition: None,
-            headers: &[],
-            null,
-            quiet: true,
-            note: |_| {},
-        }
-    }
-
-    #[test]
-    fn key_and_value_are_split_at_the_first_separator() {
-        let sender = sender(None);
-        assert_eq!(sender.split(b"k:v:w", 1).unwrap(), (Some(&b"k"[..]), Some(&b"v:w"[..])));
-    }
-
-    #[test]
-    fn rejects_a_line_without_the_separator() {
-        let sender = sender(None);
-        assert!(sender.split(b"plain", 7).is_err());
-    }
-
-    #[test]
-    fn null_marker_produces_a_null_value() {
-        let sender = sender(Some("NULL"));
-        assert_eq!(sender.split(b"k:NULL", 1).unwrap(), (Some(&b"k"[..]), None));
-    }
+    Err(ActionError::failed("the input is indented JSON, but each line would become a record").with_hint(
+        "--one-record sends it as one record, `jq -c` puts each value on one line, and --input-format text sends the \
+         lines as they are",
+    ))
 }

@@ -90,6 +90,11 @@ impl Encoder {
         Ok(Encoder { prefix, ..self })
     }
 
+    /// Returns the type of the documents that it encodes.
+    pub fn data_type(&self) -> logbus_schema::DataType {
+        self.schema.data_type(&self.message)
+    }
+
     /// Encodes one JSON document.
     pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, DataError> {
         let parsed = match serde_json::from_slice(json) {

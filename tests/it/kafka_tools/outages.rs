@@ -110,9 +110,9 @@ fn each_tool_gives_up_after_its_own_timeout() {
         ("kafka-broker-api-versions @B".to_owned(), 1, "Request METADATA failed"),
         ("kafka-console-consumer @B --topic t --timeout-ms 200".to_owned(), 0, "TimeoutException\nProcessed a total"),
         ("kafka-console-share-consumer @B --topic t --timeout-ms 200".to_owned(), 0, "TimeoutException\nProcessed"),
-        ("kafka-console-producer @B --topic t --max-block-ms 200".to_owned(), 0, no_metadata),
+        ("kafka-console-producer @B --topic t --max-block-ms 200".to_owned(), 1, no_metadata),
         ("kafka-console-producer @B --topic t --max-block-ms 200 --sync".to_owned(), 1, no_metadata),
-        (format!("kafka-producer-perf-test @B {load} --command-property max.block.ms=200"), 0, no_metadata),
+        (format!("kafka-producer-perf-test @B {load} --command-property max.block.ms=200"), 1, no_metadata),
     ] {
         let result = run(&line, &address);
         assert!(result.code == code && result.err.contains(expected), "{line}: {result:?}");
@@ -162,7 +162,7 @@ fn with_hung_leader(session_timeout_ms: u32) -> NodeCluster {
     cluster.tool("topics create __consumer_offsets --assignment 1");
     cluster.tool("topics create t --assignment 2:1");
     cluster.produce(2, "t", b"record");
-    cluster.tool("groups reset-offsets g --topic t --to-earliest --execute");
+    cluster.tool("groups reset-offsets g --topic t --to-earliest --create --execute");
 
     let hanging = Pid::from_raw(cluster.nodes[2].pid().cast_signed()).unwrap();
     kill_process(hanging, Signal::STOP).unwrap();
@@ -207,7 +207,7 @@ fn a_partition_without_a_leader_makes_the_description_of_a_group_partial() {
     cluster.tool("topics create __share_group_state --assignment 1");
     cluster.tool("topics create __consumer_offsets --assignment 1");
     cluster.tool("topics create t --assignment 1,2");
-    cluster.tool("groups reset-offsets g --topic t --to-earliest --execute");
+    cluster.tool("groups reset-offsets g --topic t --to-earliest --create --execute");
     let reset = run("kafka-share-groups @B --reset-offsets --group s --topic t --to-earliest --execute", &address);
     assert_eq!(reset.code, 0, "{reset:?}");
     cluster.nodes[2].stop();

@@ -111,7 +111,7 @@ fn producer_perf_test_waits_for_a_missing_topic_for_each_record() {
         "kafka-producer-perf-test --bootstrap-server {bootstrap_server} --topic nothing {arguments} --command-property max.block.ms=300"
     ));
     let timeouts = missing.err.matches("Topic nothing not present in metadata after 300 ms.").count();
-    assert_eq!((missing.code, timeouts), (0, 2), "{}", missing.err);
+    assert_eq!((missing.code, timeouts), (1, 2), "{}", missing.err);
     assert!(missing.out.starts_with("0 records sent, "), "{}", missing.out);
 }
 

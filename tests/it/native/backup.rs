@@ -116,7 +116,7 @@ impl Cli<'_> {
         });
         assert!(wait_until(|| self.records("orders").len() == TRANSACTIONS * RECORDS_PER_TRANSACTION * 2 / 3));
         let groups = [2, 9, 20, 30, 48, 130, 252].map(|offset| {
-            self.done(&format!("groups reset-offsets at-{offset} --topic orders --to-offset {offset} --execute"));
+            self.done(&format!("groups reset-offsets at-{offset} --topic orders --to-offset {offset} --create --execute"));
             format!("at-{offset}")
         });
         self.done("topics trim orders --offset 7 --yes");
@@ -237,7 +237,7 @@ fn a_stream_restores_acls_schemas_and_a_point_in_time_under_another_name() {
     source.produce("clicks", "a\nb\n");
     std::thread::sleep(std::time::Duration::from_millis(5));
     source.produce("clicks", "c\n");
-    source.done("groups reset-offsets readers --topic clicks --to-latest --execute");
+    source.done("groups reset-offsets readers --topic clicks --to-latest --create --execute");
     let records: Vec<Value> = source.records("clicks").into_values().collect();
     let stream = source.command(&format!("backup create - {from}")).output().unwrap().stdout;
 
@@ -263,10 +263,10 @@ fn a_stream_restores_acls_schemas_and_a_point_in_time_under_another_name() {
 fn a_restore_moves_no_live_group_and_appends_to_no_foreign_topic() {
     let (temp, brokers) = (tempfile::tempdir().unwrap(), [Broker::with(&BROKER_CONFIG), Broker::with(&BROKER_CONFIG)]);
     let [source, target] = cli_pair(temp.path(), brokers.each_ref().map(Broker::bootstrap));
-    source.produce("clicks", "a\nb\n");
-    source.done("groups reset-offsets readers --topic clicks --to-offset 1 --execute");
+    source.produce("clicks --create", "a\nb\n");
+    source.done("groups reset-offsets readers --topic clicks --to-offset 1 --create --execute");
     source.done("backup create saved");
-    target.produce("other", "x\n");
+    target.produce("other --create", "x\n");
     let refused = target.run("backup restore saved --rename clicks=other --execute");
     assert!(refused.code == 1 && refused.err.contains("has other records than the backup"), "{}", refused.err);
 
@@ -298,7 +298,9 @@ fn a_copy_by_pattern_translates_offsets_and_a_foreign_offsets_file_draws_a_warni
     assert!(export.stdout(file).status().unwrap().success());
     let import = "groups reset-offsets at-48 --from-file offsets.csv";
     assert_eq!(source.run(import).err, "");
-    assert!(target.run(import).err.starts_with("warning: the offsets were exported from cluster"));
+    let foreign = target.run(import);
+    assert!(foreign.code == 1 && foreign.err.starts_with("error: the offsets were exported from cluster"));
+    target.done(&format!("{import} --force"));
 }
 
 #[test]
@@ -313,7 +315,7 @@ fn a_backup_needs_no_registry_for_plain_records_and_no_options_for_a_team() {
     request(&broker, "POST", "/subjects/hr-value/versions", r#"{"schema":"\"int\""}"#);
     cli.done("topics create shop.orders hr -p 1");
     cli.produce("shop.orders", "record\n");
-    cli.done("groups reset-offsets shop.billing --topic shop.orders --to-latest --execute");
+    cli.done("groups reset-offsets shop.billing --topic shop.orders --to-latest --create --execute");
     let plain = cli.run("backup create plain");
     assert!(plain.code == 0 && plain.err.contains("schemas are not included"), "{plain:?}");
     cli.done("backup verify plain");

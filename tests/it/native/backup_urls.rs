@@ -33,8 +33,8 @@ fn done(broker: &Broker, words: &str) -> CommandResult {
 fn produce(broker: &Broker, topic: &str, age_days: i64) {
     let timestamp = logbus_model::TimestampMs::now().0 - age_days * DAY_MS;
     let line = json!({"key": age_days.to_string(), "value": format!("d{age_days}"), "timestamp": timestamp});
-    let ran =
-        run_with_stdin(&mut command(broker, &format!("produce {topic} --input-format json")), &format!("{line}\n"));
+    let words = format!("produce {topic} --input-format json --allow-partial");
+    let ran = run_with_stdin(&mut command(broker, &words), &format!("{line}\n"));
     assert_eq!(ran.code, 0, "{}", ran.err);
 }
 
@@ -65,7 +65,7 @@ fn a_pruned_backup_keeps_what_its_topics_keep_and_restores_groups_in_place() {
         done(&broker, &format!("topics create {topic} -p 1 -c {config}"));
         [40, 20, 5].into_iter().for_each(|age_days| produce(&broker, topic, age_days));
     }
-    done(&broker, "groups reset-offsets app --topic week --to-offset 3 --execute");
+    done(&broker, "groups reset-offsets app --topic week --to-offset 3 --create --execute");
     done(&broker, &format!("backup create {url}"));
 
     assert!(run(&broker, &format!("backup prune {url} --keep 30 --execute")).err.contains("add a unit"));

@@ -74,9 +74,9 @@ fn unused_resources_are_listed_with_a_reason_and_a_script() {
         assert!(ran.code == 1 && ran.err.contains("topic idle is gone, or may be in use again"), "{}", ran.err);
         assert_eq!(done(&broker, "topics list -o name"), "idle\nnever\nused\n");
     };
-    done(&broker, "configs set --topic idle cleanup.policy=compact");
+    done(&broker, "configs set --topic idle cleanup.policy=compact --execute");
     assert_stops();
-    done(&broker, "configs unset --topic idle cleanup.policy");
+    done(&broker, "configs unset --topic idle cleanup.policy --execute");
     // However slowly the script starts, this record is recent.
     let recent = batch_of(b"new", TimestampMs(TimestampMs::now().0 + 600_000));
     assert_eq!(TestClient::connect(&broker.bootstrap()).produce("idle", 0, recent).error_code, 0);
@@ -170,8 +170,8 @@ fn deleting_a_busy_topic_warns_and_detects_its_recreation() {
         let (stop, bootstrap) = (stop.clone(), broker.bootstrap());
         move || {
             while !stop.load(Relaxed) {
-                // A record for a partition that the topic no longer has would be retried for two minutes.
-                run_with_stdin(&mut logbus(["produce", "busy", "-p", "0", "-b", &bootstrap]), "x\n");
+                // A record for a topic that was deleted meanwhile is retried until the timeout.
+                run_with_stdin(&mut logbus(["produce", "busy", "--create", "--timeout", "2s", "-b", &bootstrap]), "x\n");
             }
         }
     });

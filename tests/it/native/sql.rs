@@ -41,7 +41,7 @@ impl Cli {
             writeln!(lines, "{record}").unwrap();
             lines
         });
-        self.done(&format!("produce {topic} --input-format json"), &lines);
+        self.done(&format!("produce {topic} --input-format json --allow-partial"), &lines);
     }
 
     fn sql(&self, statement: &str) -> CommandResult {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::logins::raw_connection::RawConnection;
 use super::secured_node::{ADMIN, ALICE, SecuredNode};
-use crate::support::harness::{command_result, logbus};
+use crate::support::harness::{command_result, logbus, run_with_stdin};
 
 #[test]
 fn the_audit_log_records_principal_operation_and_outcome() {
@@ -89,7 +89,12 @@ fn repeated_denials_are_rate_limited_and_the_rest_are_counted() {
 #[test]
 fn an_auto_created_topic_is_audited() {
     let node = SecuredNode::start(&[], &[]);
-    assert_eq!(node.run_as(ADMIN, "produce fresh", "value\n").code, 0);
+    // Kafka's tool takes the same connection options, except for `-b`.
+    let native = node.as_user(ADMIN, "--topic fresh");
+    let mut producer = logbus(["kafka-console-producer"]);
+    producer.args(native.get_args().map(|word| if word == "-b" { "--bootstrap-server".as_ref() } else { word }));
+    assert_eq!(run_with_stdin(&mut producer, "value\n").code, 0);
+
     let created = &node.wait_for_events(&[("event", "change"), ("resource_name", "fresh")])[0];
     let fields = ["principal", "api", "operation", "outcome"].map(|field| created[field].as_str().unwrap());
     assert_eq!(fields, ["User:admin", "Metadata", "CREATE", "done"]);

@@ -130,6 +130,21 @@ class Suite:
         self.flink("--flink-cancel", started["job_id"])
         wait_until("the job has ended", lambda: not self.running_jobs())
 
+    def test_a_fraction_that_the_sample_lacks_is_kept(self) -> None:
+        self.create("weighed", [])
+        self.create("weights", [])
+        weights = [0.5 if n == 150 else n * 10 for n in range(300)]
+        lines = "\n".join(json.dumps({"box": n, "kg": kg}) for n, kg in enumerate(weights))
+        self.run("produce", "weights", "-p", "0", stdin=lines)
+
+        wanted = "FROM weights WHERE box IN (0, 10, 150)"
+        rows = [{"box": n, "kg": weights[n]} for n in (0, 10, 150)]
+        expect_rows(self.flink("--flink-batch", f"SELECT box, kg {wanted}"), rows)
+
+        self.flink("--flink-batch", f"INSERT INTO weighed SELECT box AS key, kg {wanted}")
+        records = [{"key": str(row["box"]), "value": {"kg": row["kg"]}} for row in rows]
+        expect_rows(self.rows("SELECT key, value FROM weighed"), records)
+
     def test_an_updating_result_is_written_by_key(self) -> None:
         self.create("totals", [])
         insert = "INSERT INTO totals SELECT customer AS {}, count(*) AS n FROM orders GROUP BY customer"

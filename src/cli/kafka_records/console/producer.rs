@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::console::line_reader::{LineReader, ParsedLine};
 use crate::console::schemas::{self, LineSchemas};
 use crate::waiting::{NotReady, wait_for_topic};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_cli_common::lines;
 use logbus_client::{ClientError, Cluster, Producer, ProducerConfig, ProducerRecord, Properties, parse_bootstrap};
 use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
@@ -22,6 +23,8 @@ use logbus_schema::SchemaType;
 const READER: &str = "org.apache.kafka.tools.LineMessageReader";
 /// The same class before Kafka 4.0.
 const OLD_READER: &str = "kafka.tools.ConsoleProducer$LineMessageReader";
+/// Time for which the lines that were read may still wait for their topic after a signal.
+const GRACE: Duration = Duration::from_secs(5);
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
@@ -266,20 +269,24 @@ async fn send(
     streams: &mut Streams<'_>,
 ) -> Result<(), Stop> {
     let prompt = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-    let mut input = lines::read(None, lines::ByteOrderMark::Decode, max_request_size)
-        .map_err(|_| Stop::Failure("cannot read standard input".to_owned()))?;
+    let interrupt = Interrupt::listen()?;
+    let stdin = lines::open(None).map_err(|_| Stop::Failure("cannot read standard input".to_owned()))?;
+    let mut input = lines::read(stdin, lines::ByteOrderMark::Decode, max_request_size);
+
     let mut number = 0;
     let mut stopped = Ok(());
-    let mut sent_count: u64 = 0;
     let mut has_metadata = false;
-    'input: loop {
+    let mut is_any_truncated = false;
+    'input: while !interrupt.is_set() {
         if prompt {
             write!(streams.out, ">")?;
             streams.out.flush()?;
         }
         let chunk = loop {
             tokio::select! {
+                biased;
                 chunk = input.recv() => break chunk,
+                _ = interrupt.wait() => break None,
                 driven = producer.drive() => log_send_error(driven.map_err(send_failure), topic, &[], streams)?,
             }
         };
@@ -296,9 +303,18 @@ async fn send(
             log4j("ERROR", format!("Error when sending message to topic {topic} with error:\n{failure}"), streams.err)?;
             continue;
         }
-        for line in lines::lines(&chunk?) {
+        let chunk = match chunk {
+            Ok(chunk) => chunk,
+            Err(error) => {
+                stopped = Err(error.into());
+                break;
+            }
+        };
+
+        for line in lines::lines(&chunk).take_while(|_| !(sync && interrupt.is_set())) {
             number += 1;
             if lines::is_truncated(line, None) {
+                is_any_truncated = true;
                 log4j(
                     "WARN",
                     format!("Line {number} may be incomplete: {}", lines::TRUNCATED_BY_TERMINAL),
@@ -327,7 +343,14 @@ async fn send(
                 headers: &parsed.headers,
                 ..ProducerRecord::default()
             };
-            let ready = if has_metadata { Ok(()) } else { wait_for_topic(&mut producer, topic, max_block).await };
+            let ready = if has_metadata {
+                Ok(())
+            } else {
+                tokio::select! {
+                    ready = wait_for_topic(&mut producer, topic, max_block) => ready,
+                    () = async { interrupt.wait().await; tokio::time::sleep(GRACE).await } => break 'input,
+                }
+            };
             has_metadata = ready.is_ok();
 
             let mut sent = match ready {
@@ -342,22 +365,36 @@ async fn send(
                 Err(failure) if sync => {
                     return Err(Stop::Failure(format!("java.util.concurrent.ExecutionException: {failure}")));
                 }
-                sent => {
-                    sent_count += u64::from(sent.is_ok());
-                    log_send_error(sent, topic, std::slice::from_ref(&parsed), streams)?;
-                }
+                sent => log_send_error(sent, topic, std::slice::from_ref(&parsed), streams)?,
+            }
+            // Without its topic, each further line would wait again.
+            if !has_metadata && interrupt.is_set() {
+                break 'input;
             }
         }
     }
-    // Like Kafka's tool, send the records that were read before an invalid line.
+
+    // Like Kafka's tool, send the records that were read before an invalid line or a signal.
     let flushed = producer.flush().await;
     report::set_kind(report::ACTIONS);
-    if sent_count > 0 && flushed.is_ok() {
-        let more = serde_json::Map::from_iter([("records".to_owned(), sent_count.into())]);
+    let delivered = producer.delivered();
+    if delivered > 0 && flushed.is_ok() {
+        let more = serde_json::Map::from_iter([("records".to_owned(), delivered.into())]);
         report::action_done_with("produce", "topic", topic, more);
     }
     log_send_error(flushed.map_err(send_failure), topic, &[], streams)?;
-    stopped
+    stopped?;
+
+    match interrupt.signal() {
+        Some(signal) => {
+            if !std::io::stdin().is_terminal() {
+                report::missing(format!("interrupted after line {number}"));
+            }
+            Err(Stop::Exit(signal.exit_code()))
+        }
+        None if delivered < number as u64 || is_any_truncated => Err(Stop::Exit(1)),
+        None => Ok(()),
+    }
 }
 
 fn send_failure(error: ClientError) -> Failure {

@@ -6,12 +6,14 @@ use std::time::Duration;
 use crate::perf::producer_plan::Plan;
 use crate::perf::producer_stats::Stats;
 use crate::waiting::{NotReady, back_off, is_retriable, wait_for_topic};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::{ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_kafka_common::cluster::{Failure, block_on, resolved};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java::millis;
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_kafka_common::report;
+use logbus_model::{ErrorCode, TimestampMs, plural};
 use logbus_ops::OpsError;
 
 /// The options of the tool.
@@ -168,7 +170,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let max_block = plan.properties.millis("max.block.ms").map_err(invalid)?.unwrap_or(Duration::from_secs(60));
     client.api_timeout = max_block;
     streams.out.flush()?;
-    block_on(Run::new(plan, max_block, Producer::new(Cluster::new(client), config)).run(streams))
+    let producer = Producer::new(Cluster::new(client), config);
+    block_on(Run::new(plan, max_block, producer, Interrupt::listen()?).run(streams))
 }
 
 /// Returns whether the Java producer would retry InitProducerId until it times out.
@@ -193,12 +196,11 @@ struct Run {
     /// In-flight records by partition, in send order, which is also the order of the responses.
     in_flight: HashMap<i32, VecDeque<InFlightRecord>>,
     failed: bool,
-    /// Whether the failure is one that ends Kafka's tool. That only prints the records that expire during an outage.
-    is_fatal: bool,
+    interrupt: Interrupt,
 }
 
 impl Run {
-    fn new(plan: Plan, max_block: Duration, producer: Producer) -> Run {
+    fn new(plan: Plan, max_block: Duration, producer: Producer, interrupt: Interrupt) -> Run {
         let stats = Stats::new(plan.records, plan.interval, false);
         Run {
             plan,
@@ -208,7 +210,7 @@ impl Run {
             steady: None,
             in_flight: HashMap::new(),
             failed: false,
-            is_fatal: false,
+            interrupt,
         }
     }
 
@@ -222,7 +224,12 @@ impl Run {
             streams.out.flush()?;
         }
         if self.plan.transaction.is_some() {
-            match self.init_transactions().await {
+            let interrupt = self.interrupt.clone();
+            let initialized = tokio::select! {
+                initialized = self.init_transactions() => initialized,
+                signal = interrupt.wait() => return Err(Stop::Exit(signal.exit_code())),
+            };
+            match initialized {
                 Ok(()) => {}
                 Err(error) if is_init_retriable(&error) => {
                     let text = format!(
@@ -268,7 +275,18 @@ impl Run {
             streams.out.flush()?;
             writeln!(streams.err, "--print-metrics has no effect: those metrics exist only in the Java client")?;
         }
-        if self.is_fatal { Err(Stop::Exit(1)) } else { Ok(()) }
+
+        let is_complete = !self.failed && self.producer.delivered() as i64 >= self.plan.records;
+        match self.interrupt.signal() {
+            Some(signal) => {
+                if !is_complete {
+                    report::missing(format!("interrupted after {}", plural(self.producer.delivered(), "record")));
+                }
+                Err(Stop::Exit(signal.exit_code()))
+            }
+            None if is_complete => Ok(()),
+            None => Err(Stop::Exit(1)),
+        }
     }
 
     /// Initializes transactions, and retries for `max.block.ms` while the cluster is not ready.
@@ -288,8 +306,15 @@ impl Run {
         let mut open_since = None;
         let mut has_metadata = false;
         for n in 0..self.plan.records {
+            if self.interrupt.is_set() {
+                break;
+            }
             if !has_metadata {
-                match wait_for_topic(&mut self.producer, &topic, self.max_block).await {
+                let ready = tokio::select! {
+                    ready = wait_for_topic(&mut self.producer, &topic, self.max_block) => ready,
+                    _ = self.interrupt.wait() => break,
+                };
+                match ready {
                     Ok(()) => has_metadata = true,
                     Err(NotReady::TimedOut(failure)) if self.plan.transaction.is_none() => {
                         writeln!(streams.err, "{failure}")?;
@@ -379,6 +404,7 @@ impl Run {
         loop {
             let driven = tokio::select! {
                 () = &mut over => return Ok(()),
+                _ = self.interrupt.wait() => return Ok(()),
                 driven = self.producer.drive() => driven,
             };
             self.count_deliveries(streams)?;
@@ -390,13 +416,7 @@ impl Run {
 
     /// Prints the error and ends the run. Kafka's tool instead prints the same stack trace for every following record.
     fn fail(&mut self, error: &ClientError, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let is_outage = is_retriable(error)
-            || error.code().is_some_and(|code| {
-                Cluster::is_leadership_error(code)
-                    || matches!(code, ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicas)
-            });
         self.failed = true;
-        self.is_fatal |= !is_outage || self.plan.transaction.is_some();
         streams.out.flush()?;
         writeln!(streams.err, "{}", Failure::from_ops_error(&OpsError::Client(error.clone()), "produce"))?;
         Ok(())

@@ -6,8 +6,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::perf::producer::Throttle;
-use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
+use crate::verifiable::{Object, event, load_command_config, parse};
 use crate::waiting::{NotReady, wait_for_topic};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::{ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_kafka_common::cluster::{Failure, block_on, resolved};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
@@ -184,9 +185,9 @@ impl Run {
     }
 
     async fn run(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let mut signals = ShutdownSignals::listen()?;
+        let interrupt = Interrupt::listen()?;
         event(streams.out, "startup_complete", Object::default())?;
-        let stopped = self.send_all(&mut signals, streams).await?;
+        self.send_all(&interrupt, streams).await?;
         while self.producer.drain().await.unwrap_or(false) {
             self.report_deliveries(streams)?;
         }
@@ -201,11 +202,16 @@ impl Run {
             .with("target_throughput", self.plan.throughput)
             .with("avg_throughput", rate);
         event(streams.out, "tool_data", data)?;
-        stopped.map_or(Ok(()), |code| Err(Stop::Exit(code)))
+
+        match interrupt.signal() {
+            Some(signal) => Err(Stop::Exit(signal.exit_code())),
+            None if self.acked < self.sent => Err(Stop::Exit(1)),
+            None => Ok(()),
+        }
     }
 
-    /// Sends all records. Returns an exit code if a signal stops it early.
-    async fn send_all(&mut self, signals: &mut ShutdownSignals, streams: &mut Streams<'_>) -> Result<Option<u8>, Stop> {
+    /// Sends all records, or those before a signal.
+    async fn send_all(&mut self, interrupt: &Interrupt, streams: &mut Streams<'_>) -> Result<(), Stop> {
         let topic = self.plan.topic.clone();
         let mut throttle = Throttle::new(self.plan.throughput.into());
         let mut create_time = self.plan.create_time;
@@ -225,7 +231,7 @@ impl Run {
             // The metadata lookup can be slow and is safe to cancel. Sending a record is not safe to cancel.
             let ready = tokio::select! {
                 biased;
-                code = signals.recv() => return Ok(Some(code)),
+                _ = interrupt.wait() => break,
                 ready = wait_for_topic(&mut self.producer, &topic, self.max_block) => ready,
             };
             self.sent += 1;
@@ -242,11 +248,11 @@ impl Run {
             if let Some(pause) = throttle.pause(n, at) {
                 tokio::select! {
                     waited = self.wait(pause, streams) => waited?,
-                    code = signals.recv() => return Ok(Some(code)),
+                    _ = interrupt.wait() => break,
                 }
             }
         }
-        Ok(None)
+        Ok(())
     }
 
     /// Waits for `pause`, and reports the responses that arrive in the meantime.

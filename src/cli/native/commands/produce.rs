@@ -2,52 +2,69 @@
 
 mod encoding;
 mod one_record;
+mod summary;
+mod tombstone;
+mod topic;
 
-use std::path::PathBuf;
+use std::fs::File;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use self::encoding::Lines;
-use serde_json::json;
+use clap::builder::NonEmptyStringValueParser;
 
+use self::encoding::Lines;
 use crate::connection::{ConnectionArgs, block_on};
 use crate::error::{CliError, Exit};
-use crate::output::print_json;
 use crate::{display, note};
-use logbus_cli_common::lines::ByteOrderMark;
-use logbus_client::{Cluster, Producer, ProducerConfig, Topics};
-use logbus_config::table::nearest_of;
-use logbus_model::{ErrorCode, TimestampMs, plural};
-use logbus_record_io::produce::{ReplayCheck, Sender, Totals, is_word};
-use logbus_transfer::copy::readable_configs;
-use logbus_transfer::transfer::Expiry;
+use logbus_cli_common::interrupt::Interrupt;
+use logbus_cli_common::lines::{self, ByteOrderMark};
+use logbus_client::{Cluster, Producer, ProducerConfig, Properties};
+use logbus_model::{Warning, shell_word};
+use logbus_record_io::produce::{Destination, InputFormat, Sender, Totals};
 
 const TRANSACTIONAL_ID: &str = "transactional.id";
 
 /// Produce records from the lines of stdin or a file
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("key_in_lines").conflicts_with_all(["key", "one_record", "value"]))]
 pub(crate) struct Args {
     /// Topic to write to
     topic: String,
+    /// Create the topic with the cluster's defaults if it does not exist
+    #[arg(long, conflicts_with = "tombstone")]
+    create: bool,
     /// Read this file instead of stdin; lines may end with LF, CR or CRLF
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
     /// Send the whole file or stdin as one record, with its bytes unchanged
-    #[arg(long, conflicts_with = "key_separator")]
+    #[arg(long)]
     one_record: bool,
     /// Send one record with this value, and read no input
-    #[arg(long, value_name = "TEXT", conflicts_with_all = ["file", "one_record", "key_separator"])]
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["file", "one_record"])]
     value: Option<String>,
-    /// Format of the lines [default: text, but indented JSON and a key after -k are refused]
+    /// Send a null value for --key to each partition that has the key; this searches the whole topic
+    #[arg(long, requires = "key", conflicts_with_all = ["file", "one_record", "value", "input_format", "null", "key_in_lines"])]
+    tombstone: bool,
+    /// Format of the input [default: text, but indented JSON and a .csv file are refused]
     #[arg(long, value_enum, value_name = "FORMAT")]
     input_format: Option<InputFormat>,
     /// With --input-format json, choose partitions by key instead of keeping those of the lines
     #[arg(long, conflicts_with = "partition")]
     repartition: bool,
     /// Separator between key and value; every line must contain it
-    #[arg(short = 'k', long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", group = "key_in_lines", value_parser = NonEmptyStringValueParser::new())]
     key_separator: Option<String>,
+    /// Short for --key-separator, if the separator has no letter or digit
+    #[arg(short = 'k', value_name = "TEXT", group = "key_in_lines", value_parser = parse_short_separator)]
+    short_key_separator: Option<String>,
+    /// With --input-format csv, the column that has the key [default: key, if the header is key,value]
+    #[arg(long, value_name = "NAME", group = "key_in_lines")]
+    key_column: Option<String>,
+    /// With --input-format csv, send this column as the value [default: the whole row, as a JSON object]
+    #[arg(long, value_name = "NAME")]
+    value_column: Option<String>,
     /// Key for all records
-    #[arg(long, value_name = "TEXT", conflicts_with = "key_separator")]
+    #[arg(long, value_name = "TEXT")]
     key: Option<String>,
     /// Send all records to this partition, regardless of key
     #[arg(short, long, value_name = "PARTITION")]
@@ -70,7 +87,13 @@ pub(crate) struct Args {
     /// Required acknowledgments: all, 1 or 0
     #[arg(long, value_name = "ACKS")]
     acks: Option<String>,
-    /// Set a client or producer property; may be repeated
+    /// Use -X partitioner or the partitions of JSON lines, even if the topic's keys are placed differently
+    #[arg(long)]
+    force: bool,
+    /// Send JSON lines even if they are so old that the topic's retention may delete them at once
+    #[arg(long)]
+    allow_partial: bool,
+    /// Set a client or producer property, such as librdkafka's partitioner; may be repeated
     #[arg(short = 'X', long = "property", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]
     properties: Vec<(String, String)>,
     /// Do not print the summary
@@ -85,58 +108,74 @@ pub(crate) struct Args {
     output: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum InputFormat {
-    /// A value, or a key and a value
-    Text,
-    /// A whole record, as `logbus consume -f json` or `logbus dump-log -p -o json` writes it
-    Json,
+/// Refuses a word, because `-k` is the key in kcat and rpk.
+fn parse_short_separator(text: &str) -> Result<String, String> {
+    let word = shell_word(text);
+    match text {
+        "" => Err("the separator is empty".to_owned()),
+        _ if text == "\\t" || !text.contains(char::is_alphanumeric) => Ok(text.to_owned()),
+        _ => Err(format!("-k takes a separator; use --key {word} for a key, or --key-separator {word} to split lines there")),
+    }
 }
 
-/// Reports the records of a dump that were not sent.
-fn report_left_out(sent: &Totals, is_quiet: bool) {
-    if sent.hidden > 0 && !is_quiet {
-        note!("note: left out {} that consumers did not get: aborted or deleted", plural(sent.hidden, "record"));
-    }
-    if sent.undecided > 0 {
-        note!("error: left out {} that may have been aborted or deleted", plural(sent.undecided, "record"));
-        note!("hint: to send those that you know were not, remove their fields `transaction` and `deleted`");
-    }
-    if sent.losses > 0 {
-        note!("error: the dump lacks records in {}", plural(sent.losses, "place"));
-        note!("hint: its lines of the kind `damage` have the offsets");
-    }
+/// The source of the records.
+enum Records {
+    Input(File),
+    Value(Vec<u8>),
+    Tombstone,
 }
 
 impl Args {
     /// Runs the command.
     pub fn run(mut self) -> Result<Exit, CliError> {
-        if self.input_format == Some(InputFormat::Json) && (self.key_separator.is_some() || self.null.is_some()) {
-            return Err(CliError::usage("--key-separator and --null apply only to --input-format text"));
-        }
-        if self.input_format == Some(InputFormat::Json) && (self.one_record || self.value.is_some()) {
-            return Err(CliError::usage("--one-record and --value apply only to --input-format text"));
-        }
-        // In kcat and rpk, -k is the key.
-        if let Some(separator) = self.key_separator.as_ref().filter(|text| is_word(text)) {
-            let key = logbus_model::shell_word(separator);
-            note!("warning: each line is split at `{separator}`; if that is the key, use --key {key}");
-        }
+        self.key_separator = self.key_separator.or(self.short_key_separator.take());
+        self.check_format()?;
 
         self.connect.set_extra(&self.properties);
-        let (mut client, mut properties) = self.connect.settings()?;
+        let (mut client, properties) = self.connect.settings()?;
         if self.quiet {
             client.guard.set_notice(None);
         }
+        let config = self.producer_config(properties)?;
+        let records = self.records(config.max_request_size)?;
+
+        let started = Instant::now();
+        let sent = block_on(self.send_all(Cluster::new(client), config, records))??;
+        self.report(&sent, started.elapsed())
+    }
+
+    /// Refuses options that the format of the input would ignore.
+    fn check_format(&self) -> Result<(), CliError> {
+        let format = self.input_format.unwrap_or(InputFormat::Text);
+        let is_only_for_text = self.key_separator.is_some() || self.one_record || self.value.is_some();
+        let is_csv_file = self.file.as_deref().and_then(Path::extension).is_some_and(|it| it.eq_ignore_ascii_case("csv"));
+
+        if format != InputFormat::Text && is_only_for_text {
+            Err(CliError::usage("--key-separator, --one-record and --value apply only to --input-format text"))
+        } else if format == InputFormat::Json && self.null.is_some() {
+            Err(CliError::usage("--null does not apply to --input-format json"))
+        } else if format != InputFormat::Csv && (self.key_column.is_some() || self.value_column.is_some()) {
+            Err(CliError::usage("--key-column and --value-column apply only to --input-format csv"))
+        } else if is_csv_file && self.input_format.is_none() && !self.one_record {
+            Err(CliError::usage("the file is named like CSV, but its header and its quotes would be sent as text")
+                .with_hint("add --input-format csv, or --input-format text to send the lines as they are"))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn producer_config(&self, mut properties: Properties) -> Result<ProducerConfig, CliError> {
         // Use larger batches than the Java default. Piped input fills them, and interactive input is no slower.
         if properties.get("batch.size").is_none() {
             properties.set("batch.size", "262144");
         }
+
         // The input may never end, so the timeout applies to each batch, from the time that it is complete.
         let is_typed = self.properties.iter().any(|(key, _)| key == "delivery.timeout.ms");
         if let Some(timeout) = self.connect.explicit_timeout().filter(|_| !is_typed) {
             properties.set("delivery.timeout.ms", timeout.as_millis().to_string());
         }
+
         let given = [
             ("compression.type", self.compression.clone()),
             ("linger.ms", self.linger.map(|t| t.as_millis().to_string())),
@@ -146,149 +185,99 @@ impl Args {
         for (key, value) in given.into_iter().filter_map(|(key, value)| Some((key, value?))) {
             properties.set(key, value);
         }
+
         if properties.get(TRANSACTIONAL_ID).is_some() {
-            note!("warning: {TRANSACTIONAL_ID} is ignored, because it would fence the application that has it");
+            let text = format!("{TRANSACTIONAL_ID} is ignored, because it would fence the application that has it");
+            note::warning(&Warning::unused(text));
             properties.remove(TRANSACTIONAL_ID);
         }
-        let config = ProducerConfig::from_properties(&properties)?;
-        let only_value = match &self.value {
-            Some(text) => Some(text.clone().into_bytes()),
-            None if self.one_record => Some(one_record::read(self.file.as_deref(), config.max_request_size)?),
-            None => None,
-        };
-
-        let started = Instant::now();
-        let sent = block_on(self.send_all(Cluster::new(client), config, only_value.as_deref()))??;
-        if !self.quiet {
-            let expired = match sent.expired {
-                0 => String::new(),
-                count => format!("; {} older than the topic's retention", display::grouped(count as i64)),
-            };
-            note!(
-                "sent {} ({}) in {}{expired}",
-                plural(display::grouped(sent.records as i64), "record"),
-                display::size(sent.bytes as i64),
-                display::duration(started.elapsed()),
-            );
-        }
-        if self.output.is_some() {
-            let summary =
-                json!({"topic": self.topic, "records": sent.records, "bytes": sent.bytes, "expired": sent.expired});
-            print_json("produced", &summary)?;
-        }
-
-        report_left_out(&sent, self.quiet);
-        Ok(if sent.truncated + sent.undecided + sent.losses > 0 { Exit::Partly } else { Exit::Done })
+        Ok(ProducerConfig { creates_topics: false, ..ProducerConfig::from_properties(&properties)? })
     }
 
-    /// Reports a missing topic before the user types anything, and one that the cluster has created for this command.
-    async fn prepare(&self, cluster: &Cluster, producer: &mut Producer) -> Result<(), CliError> {
-        let topic = &self.topic;
-        let before = cluster.metadata(Topics::Named(std::slice::from_ref(topic))).await?;
-        producer.prepare(topic).await?;
-        if before.topics.get(topic).is_some_and(|known| known.error == ErrorCode::UnknownTopicOrPartition) {
-            let all = cluster.metadata(Topics::All).await.map(|metadata| metadata.topics).unwrap_or_default();
-            let nearest = nearest_of(topic, all.keys().map(String::as_str).filter(|name| name != topic));
-            let suggestion = nearest.map(|name| format!("; did you mean {name}?")).unwrap_or_default();
-            note::warn(&[format!("topic {topic} did not exist, so the cluster has created it{suggestion}")]);
+    fn records(&self, max_request_size: usize) -> Result<Records, CliError> {
+        if self.tombstone {
+            return Ok(Records::Tombstone);
         }
-        Ok(())
+        if let Some(text) = &self.value {
+            return Ok(Records::Value(text.clone().into_bytes()));
+        }
+
+        let name = self.file.as_deref().unwrap_or(Path::new("stdin"));
+        let input = lines::open(self.file.as_deref()).map_err(|error| CliError::file("open", name, &error))?;
+        Ok(if self.one_record { Records::Value(one_record::read(input, name, max_request_size)?) } else { Records::Input(input) })
     }
 
-    /// Returns the checks of the partitions and timestamps that JSON lines keep.
-    async fn replay_check(&self, cluster: &Cluster) -> Result<ReplayCheck, CliError> {
-        let partitions = cluster.topic(&self.topic, false).await?.partitions.len() as i32;
-        // A producer needs no ACL to describe configs, so a failure only makes the retention unknown.
-        let configs = readable_configs(cluster, &self.topic).await.unwrap_or_default();
-        Ok(ReplayCheck::new(partitions, Expiry::new(&configs, TimestampMs::now().0)))
+    fn lines(&self) -> Lines {
+        match self.input_format {
+            _ if self.tombstone => Lines::Keys,
+            Some(InputFormat::Json) => Lines::Records,
+            Some(InputFormat::Csv) => Lines::KeysAndValues,
+            _ if self.key.is_some() || self.key_separator.is_some() => Lines::KeysAndValues,
+            _ => Lines::Values,
+        }
     }
 
-    /// Sends a record with `only_value`, or else the lines of the input.
-    async fn send_all(
-        &self,
-        cluster: Cluster,
-        config: ProducerConfig,
-        only_value: Option<&[u8]>,
-    ) -> Result<Totals, CliError> {
-        let max_request_size = config.max_request_size;
-        let mut producer = Producer::new(cluster.clone(), config);
-        self.prepare(&cluster, &mut producer).await?;
-        let mut sent = Totals::default();
-        let lines = match self.input_format.unwrap_or(InputFormat::Text) {
-            InputFormat::Json => Lines::Records,
-            InputFormat::Text if self.key.is_some() || self.key_separator.is_some() => Lines::KeysAndValues,
-            InputFormat::Text => Lines::Values,
-        };
-        let mut encoders = self.schemas.encoders(&self.topic, lines, &self.connect, self.quiet).await?;
-        let is_json = self.input_format == Some(InputFormat::Json);
-        let replay = if is_json { Some(self.replay_check(&cluster).await?) } else { None };
+    fn sender(&self) -> Sender<'_> {
         // A JSON line only describes the bytes of its record.
-        let mark = if self.schemas.is_raw() && !is_json { ByteOrderMark::Keep } else { ByteOrderMark::Decode };
-        let sender = Sender {
+        let keeps_mark = self.schemas.is_raw() && self.input_format != Some(InputFormat::Json);
+        Sender {
             topic: &self.topic,
             file: self.file.as_deref(),
-            mark,
-            is_json,
-            refuses_mistakes: self.input_format.is_none(),
+            mark: if keeps_mark { ByteOrderMark::Keep } else { ByteOrderMark::Decode },
+            format: self.input_format,
             repartition: self.repartition,
-            replay,
             key_separator: self.key_separator.as_deref(),
+            key_column: self.key_column.as_deref(),
+            value_column: self.value_column.as_deref(),
             key: self.key.as_deref(),
             partition: self.partition,
             headers: &self.headers,
             null: self.null.as_deref(),
+            force: self.force,
+            allow_partial: self.allow_partial,
             quiet: self.quiet,
             note: note::line,
-        };
-        let sending = match only_value {
-            Some(value) => sender.send_value(value, &mut producer, &encoders, &mut sent),
-            None => sender.send_lines(&mut producer, &mut encoders, max_request_size, &mut sent),
-        };
-        let read = sending.await.map_err(CliError::from);
-        sent.expired = sender.replay.as_ref().map_or(0, ReplayCheck::expired);
+        }
+    }
 
-        if sent.changed > 1 {
-            note!(
-                "warning: {} records are sent with other bytes than were consumed",
-                display::grouped(sent.changed as i64)
-            );
+    async fn send_all(&self, cluster: Cluster, config: ProducerConfig, records: Records) -> Result<Totals, CliError> {
+        let mut producer = Producer::new(cluster.clone(), config.clone());
+        let exists = self.find_topic(&mut producer).await?;
+        let encoders = self.schemas.encoders(&self.topic, self.lines(), &self.connect, self.quiet).await?;
+        if !exists {
+            self.create_topic(&cluster, &mut producer).await?;
         }
+        let partitions = if self.tombstone { self.tombstone_partitions(&cluster, &encoders).await? } else { Vec::new() };
+
+        // Until here a signal ends the process, which has sent nothing.
+        let interrupt = Interrupt::listen()?;
+        let sender = self.sender();
+        let mut to = Destination::new(producer, encoders, cluster, &config);
+        let mut sent = Totals::default();
+        let sending = match records {
+            Records::Input(input) => sender.send_input(input, &mut to, &interrupt, &mut sent).await,
+            Records::Value(value) => sender.send_value(&value, &mut to, &mut sent).await,
+            Records::Tombstone => sender.send_tombstones(&partitions, &mut to, &mut sent).await,
+        };
+
         // If a line cannot be sent, still deliver the lines before it.
-        let flushed = producer.flush().await;
-        if let Some(failure) = flushed.err().or_else(|| producer.failure().cloned()) {
-            return Err(delivery_error(failure, &producer));
-        }
-        match read {
-            Ok(()) => Ok(sent),
-            Err(error) if sent.lines == 0 => Err(error),
-            Err(error) => {
-                let before = match sent.records {
-                    0 => "no lines were sent".to_owned(),
-                    1 => "the previous line was sent; this line and the rest were not".to_owned(),
-                    n => format!(
-                        "the previous {} lines were sent; this line and the rest were not",
-                        display::grouped(n as i64)
-                    ),
-                };
-                Err(error.with_details(vec![before]))
-            }
-        }
+        summary::flush(&mut to.producer, &interrupt).await?;
+        sending.map_err(|error| summary::stopped(error.into(), &sent))?;
+        Ok(sent)
     }
 }
 
-fn delivery_error(error: logbus_client::ClientError, producer: &Producer) -> CliError {
-    let done = producer.delivered();
-    let is_invalid = error.code() == Some(ErrorCode::InvalidRecord);
-    let mut error = CliError::from(error);
-    if is_invalid {
-        error = error.with_hint("a compacted topic needs a key in every record: add --key or --key-separator");
-    }
-    if done > 0 {
-        error.with_details(vec![format!(
-            "{} acknowledged before the error",
-            plural(display::grouped(done as i64), "record")
-        )])
-    } else {
-        error
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_short_option_takes_punctuation_but_no_word() {
+        for separator in [":", "\t", "\\t", " ", "=>"] {
+            assert!(parse_short_separator(separator).is_ok(), "{separator}");
+        }
+        for key in ["key", "42", "-7", "SEP", r#"{"id":1}"#, ""] {
+            assert!(parse_short_separator(key).is_err(), "{key}");
+        }
     }
 }

@@ -6,6 +6,7 @@ use super::json_line::{Data, Decoded, LineSchema};
 use logbus_actions::ActionError;
 use logbus_records::{Encoder, Format, Part, checksum};
 use logbus_registry::{RegistryClient, SchemaId};
+use logbus_schema::DataType;
 
 /// The schemas for keys and values.
 pub struct Encoders {
@@ -17,8 +18,8 @@ pub struct Encoders {
     names_format: [bool; 2],
     /// Whether the command line names each subject or version, so that other bytes than were consumed are intended.
     converts: [bool; 2],
-    /// The part of the current line whose bytes differ from those that were consumed.
-    changed: Option<Part>,
+    /// Whether the bytes of the current line differ from those that were consumed.
+    is_changed: bool,
     /// The encoders for the schemas that lines name, and whether their IDs are in headers, for keys and for values.
     by_line: [HashMap<(LineSchema, bool), Encoder>; 2],
 }
@@ -66,7 +67,7 @@ impl Encoders {
             formats,
             names_format,
             converts,
-            changed: None,
+            is_changed: false,
             by_line: Default::default(),
         }
     }
@@ -92,9 +93,26 @@ impl Encoders {
         self.chosen[Part::Value as usize].is_some() || !format.allows_schema() && !format.is_string()
     }
 
-    /// Takes the part of the last line whose bytes differ from those that were consumed.
-    pub(super) const fn take_changed(&mut self) -> Option<Part> {
-        self.changed.take()
+    /// Returns the bytes of a key from the command line.
+    ///
+    /// # Errors
+    /// Fails if it does not fit the format or the schema of the keys.
+    pub fn encode_key(&self, key: &str) -> Result<Vec<u8>, ActionError> {
+        Ok(self.encode_text(Part::Key, key.as_bytes())?.unwrap_or_else(|| key.into()))
+    }
+
+    pub(super) const fn has_schema(&self, part: Part) -> bool {
+        self.chosen[part as usize].is_some()
+    }
+
+    /// Returns the type of the values, if they have a schema.
+    pub(super) fn value_type(&self) -> Option<DataType> {
+        self.chosen[Part::Value as usize].as_ref().map(|chosen| chosen.encoder.data_type())
+    }
+
+    /// Returns whether the bytes of the last line differ from those that were consumed, and forgets it.
+    pub(super) const fn take_changed(&mut self) -> bool {
+        std::mem::replace(&mut self.is_changed, false)
     }
 
     /// Returns whether the command line names another format than the one that a line was decoded with.
@@ -116,20 +134,24 @@ impl Encoders {
         self.chosen[part as usize].as_ref().is_some_and(|chosen| chosen.is_explicit)
     }
 
-    /// Returns the bytes of a key or value from a JSON line. `in_header` means that a header has its schema ID.
+    /// Returns the bytes of a key or value from a JSON line. `in_header` means that a header has its schema ID, and
+    /// `is_own` that the line was read from this topic.
     pub(super) async fn encode_data(
         &mut self,
         part: Part,
         data: Data<'_>,
         in_header: bool,
+        is_own: bool,
     ) -> Result<Option<Vec<u8>>, ActionError> {
+        // Text that starts with a zero byte has a schema ID, and happens to be valid UTF-8.
+        let lacks_schema = |text: &str| self.has_schema(part) && !is_own && !in_header && !text.starts_with('\0');
         let is_named = self.is_explicit(part) || self.names_format[part as usize];
         let keeps_original = self.keeps_original(part, &data);
         let is_text = self.formats[part as usize].is_text();
         let json = match data {
             Data::Null => return Ok(None),
             Data::Bytes(bytes) => return Ok(Some(bytes)),
-            Data::Text(text, _) if !is_named || is_text => return Ok(Some(text.into_bytes())),
+            Data::Text(text, _) if !is_named && !lacks_schema(&text) || is_text => return Ok(Some(text.into_bytes())),
             // A string that holds a document is a plain JSON record, which is being given a schema.
             Data::Text(text, _) if text.starts_with('{') => return self.encode_text(part, text.as_bytes()),
             Data::Text(_, json) | Data::Json(json) => json.as_bytes(),
@@ -169,7 +191,7 @@ impl Encoders {
             }
         };
         if !self.converts[part as usize] && decoded.crc.is_some_and(|crc| crc != checksum(&bytes)) {
-            self.changed = Some(part);
+            self.is_changed = true;
         }
         Ok(bytes)
     }

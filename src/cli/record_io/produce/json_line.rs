@@ -32,8 +32,8 @@ pub(crate) struct JsonLine<'a> {
     value_original: Option<Original>,
     #[serde(default)]
     headers: Vec<LineHeader>,
-    #[serde(rename = "topic")]
-    _topic: Option<IgnoredAny>,
+    #[serde(borrow)]
+    topic: Option<&'a RawValue>,
     #[serde(rename = "offset")]
     _offset: Option<IgnoredAny>,
 }
@@ -87,7 +87,7 @@ pub(crate) enum Data<'a> {
     Null,
     /// Bytes that are sent as they are.
     Bytes(Vec<u8>),
-    /// A string, with its JSON. It is encoded only if the user names a schema.
+    /// A string, with its JSON. It is encoded only for a schema that the user names, or that is new to it.
     Text(String, &'a str),
     /// Other JSON that was not decoded.
     Json(&'a str),
@@ -115,20 +115,28 @@ fn from_base64(field: &str, text: &str) -> Result<Vec<u8>, String> {
     base64_decode(text).ok_or(format!("{field} is not valid base64"))
 }
 
+/// Describes an error in one line of JSON, without the list of all fields.
+pub(super) fn describe(error: &serde_json::Error) -> String {
+    let text = error.to_string().replace(" at line 1 column", " at column");
+    text.split(", expected one of").next().unwrap_or_default().to_owned()
+}
+
 impl<'a> JsonLine<'a> {
     pub fn parse(line: &'a [u8]) -> Result<JsonLine<'a>, String> {
         // serde would also accept an array.
         if !line.trim_ascii_start().starts_with(b"{") {
             return Err("expected a JSON object".to_owned());
         }
-        let parsed: JsonLine<'_> = serde_json::from_slice(line).map_err(|error| {
-            let text = error.to_string().replace(" at line 1 column", " at column");
-            text.split(", expected one of").next().unwrap_or_default().to_owned()
-        })?;
+        let parsed: JsonLine<'_> = serde_json::from_slice(line).map_err(|error| describe(&error))?;
         if parsed.value.is_none() && parsed.value_hex.is_none() {
             return Err("the field `value` is missing; write null for a tombstone".to_owned());
         }
         Ok(parsed)
+    }
+
+    /// Returns whether the record was read from a topic of this name.
+    pub fn is_from(&self, topic: &str) -> bool {
+        self.topic.is_some_and(|json| json.get().trim_matches('"') == topic)
     }
 
     pub fn timestamp(&self) -> Result<Option<TimestampMs>, String> {

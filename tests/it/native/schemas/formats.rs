@@ -17,7 +17,7 @@ impl Sandbox {
         let line = |hex: &&str| hex.replace(' ', "").replace('T', TIME);
         let lines: Vec<_> =
             records.iter().map(line).map(|hex| json!({"key_hex": hex, "value_hex": hex}).to_string()).collect();
-        self.feed(0, &format!("produce {topic} -p 0 --input-format json"), &lines.join("\n"));
+        self.feed(0, &format!("produce {topic} --create -p 0 --input-format json"), &lines.join("\n"));
     }
 
     fn add_schemas(&self) {
@@ -77,9 +77,8 @@ fn a_replay_preserves_every_format_byte_for_byte() {
         dump += &lines;
         expected += &raw(&topic);
     }
-    let replay = sandbox.feed(0, "produce copy --input-format json --schema-registry @R -q", &dump);
-    let created = "warning: topic copy did not exist, so the cluster has created it\n";
-    assert_eq!((raw("copy"), &*replay.err), (expected, created));
+    let replay = sandbox.feed(0, "produce copy --create --input-format json --schema-registry @R -q", &dump);
+    assert_eq!((raw("copy"), &*replay.err), (expected, ""));
 
     for options in ["--schema-file v1.avsc", "--value-format avro --schema-registry @R"] {
         sandbox.add_hex("t", &["0e0278"]);
@@ -96,20 +95,36 @@ fn a_replay_warns_when_it_sends_other_bytes_and_applies_edits() {
     // Fields in another order than the encoder's, and an unknown field.
     sandbox.add_hex("p", &["0000000002 00 1802 1001", "0000000002 00 1005 4807"]);
     let dump = sandbox.consume("p", "-f json --schema-registry @R").replace(r#""a":5"#, r#""a":6"#);
-    let warnings = sandbox.feed(0, "produce copy --input-format json --schema-registry @R -q", &dump).err;
-    assert!(
-        warnings.contains("line 1: the value is sent with other bytes") && warnings.contains("2 records"),
-        "{warnings}"
-    );
+    let warnings = sandbox.feed(0, "produce copy --create --input-format json --schema-registry @R -q", &dump).err;
+    assert!(warnings.contains("2 records got other bytes"), "{warnings}");
     assert_eq!(sandbox.consume("copy", "--schema-registry @R"), "{\"a\":1,\"b\":2}\n{\"a\":6,\"b\":0}\n");
 }
 
 #[test]
-fn produce_warns_if_the_topic_has_only_subjects_named_after_records() {
+fn produce_refuses_plain_values_if_the_topic_has_only_subjects_named_after_records() {
     let sandbox = Sandbox::new();
     sandbox.out("schemas register t-Order -f v1.avsc");
-    let warning = sandbox.feed(0, "produce t --schema-registry @R -q", "{}").err;
-    assert!(warning.contains("values are sent unchanged") && warning.contains("--subject t-Order"), "{warning}");
+    sandbox.out("topics create t");
+
+    let error = sandbox.feed(1, "produce t --schema-registry @R -q", "{}").err;
+    assert!(error.contains("--subject t-Order") && error.contains("--raw"), "{error}");
+}
+
+#[test]
+fn produce_encodes_every_kind_of_input_with_the_registry_of_a_profile() {
+    let sandbox = Sandbox::new();
+    sandbox.out("profiles create p -b @B --schema-registry @R");
+    sandbox.out("schemas register t-value -f v1.avsc");
+    sandbox.out("topics create t");
+    let order = r#"{"id":7,"to":"x"}"#;
+
+    sandbox.feed(0, "produce t -C p", order);
+    sandbox.feed(0, "produce t -C p --input-format csv", "id,to\n7,x\n");
+    sandbox.feed(0, "produce t -C p --input-format json", &json!({"topic": "plain", "value": order}).to_string());
+    assert!(sandbox.feed(1, "produce t -C p", "text").err.contains("--raw"));
+    sandbox.feed(0, "produce t -C p --raw", "text");
+
+    assert_eq!(sandbox.consume("t", "--raw -f {value}"), format!("{}text\n", "\0\0\0\0\x01\x0e\x02x\n".repeat(3)));
 }
 
 #[test]
@@ -117,7 +132,7 @@ fn a_profile_names_formats_by_topic_and_an_option_replaces_them() {
     let sandbox = Sandbox::new();
     sandbox.exits(2, "profiles create p -b @B --key-format count*=lng");
     sandbox.out("profiles create p -b @B --key-format count*=integer --value-format count*=msgpack");
-    sandbox.feed(0, "produce counts -C p -k :", "42:{\"n\":1}\n43:{\"n\":2}\n");
+    sandbox.feed(0, "produce counts --create -C p -k :", "42:{\"n\":1}\n43:{\"n\":2}\n");
     assert!(sandbox.feed(1, "produce counts -C p -k :", "x:1").err.contains("expected a 32-bit integer"));
     assert_eq!(sandbox.out("consume counts -C p --key 42 --field n=1"), "{\"n\":1}\n");
     assert_eq!(sandbox.consume("counts", "-C p -n 1 --value-format hex -f {key}={value}"), "42=81a16e01\n");
@@ -132,10 +147,10 @@ fn a_replay_keeps_unknown_fields_of_bare_protobuf_and_numbers_beyond_doubles() {
     sandbox.add_schemas();
     sandbox.write("u.proto", "syntax = \"proto3\"; message U { string user = 1; }");
     sandbox.add_hex("bare", &["0a0161 3a0178"]);
-    sandbox.feed(0, "produce huge --schema-registry @R --subject user", r#"{"age":1,"b":-1e400}"#);
+    sandbox.feed(0, "produce huge --create --schema-registry @R --subject user", r#"{"age":1,"b":-1e400}"#);
     for (topic, options) in [("bare", " --value-format protobuf --schema-file u.proto"), ("huge", "")] {
         let line = sandbox.consume(topic, &format!("-f json --schema-registry @R{options}"));
-        sandbox.feed(0, &format!("produce {topic} --input-format json --schema-registry @R{options}"), &line);
+        sandbox.feed(0, &format!("produce {topic} --create --input-format json --schema-registry @R{options}"), &line);
         let values = sandbox.consume(topic, "--value-format hex");
         assert!(matches!(values.lines().collect::<Vec<_>>()[..], [first, second] if first == second), "{values}");
     }
@@ -144,7 +159,7 @@ fn a_replay_keeps_unknown_fields_of_bare_protobuf_and_numbers_beyond_doubles() {
 #[test]
 fn a_named_format_sets_the_type_of_a_column_and_of_a_key_search() {
     let sandbox = Sandbox::new();
-    sandbox.feed(0, "produce d -k : --key-format integer --value-format double", "1:9.5\n2:100\n42:20\n4:NaN\n");
+    sandbox.feed(0, "produce d --create -k : --key-format integer --value-format double", "1:9.5\n2:100\n42:20\n4:NaN\n");
     let query =
         |options: &str, statement: &str| sandbox.feed(0, &format!("sql -o csv --no-headers {options}"), statement);
     let ran = query("--value-format double --key-format long", "SELECT min(value), max(value) FROM d");
@@ -158,7 +173,7 @@ fn a_named_format_sets_the_type_of_a_column_and_of_a_key_search() {
 #[test]
 fn an_insert_writes_the_format_of_its_target_and_resumes_only_with_it() {
     let sandbox = Sandbox::with(&["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]);
-    sandbox.feed(0, "produce k1 -k : --key-format long", "9:a\n42:b\n");
+    sandbox.feed(0, "produce k1 --create -k : --key-format long", "9:a\n42:b\n");
     sandbox.out("topics create ko");
     let insert = "INSERT INTO ko SELECT * FROM k1 WHERE key > '10'";
     let refusal = |formats: &str| sandbox.feed(1, &format!("sql --name k --key-format {formats}"), insert).err;
@@ -176,7 +191,7 @@ fn an_insert_writes_the_format_of_its_target_and_resumes_only_with_it() {
 #[test]
 fn copy_selects_a_key_in_its_format() {
     let sandbox = Sandbox::new();
-    sandbox.feed(0, "produce counts -k : --key-format long", "42:a\n200:b\n");
+    sandbox.feed(0, "produce counts --create -k : --key-format long", "42:a\n200:b\n");
     sandbox.out("copy counts some --key 200 --key-format long --create-topics");
     assert_eq!(sandbox.consume("some", "--key-format long -f {key}={value}"), "200=b\n");
     assert!(sandbox.exits(2, "copy counts some --key x --key-format long").err.contains("expected a 64-bit integer"));
@@ -187,8 +202,8 @@ fn the_daemon_reads_the_configured_or_the_chosen_format_and_keeps_its_mask() {
     let sandbox = Sandbox::with(&["logbus.admin.mask.fields=pin", "logbus.admin.value.formats=counts=long"]);
     let header = json!({"name": "kafka_dlt-original-offset", "value_hex": "0000000000001267"});
     let line = json!({"key_hex": "0000002a", "value_hex": "0000000000000007", "headers": [header]});
-    sandbox.feed(0, "produce counts --input-format json", &format!("{line}\n{line}"));
-    sandbox.feed(0, "produce cards", r#"{"pin":1234}"#);
+    sandbox.feed(0, "produce counts --create --input-format json", &format!("{line}\n{line}"));
+    sandbox.feed(0, "produce cards --create", r#"{"pin":1234}"#);
     let rest = |topic: &str, query: &str| {
         get(&sandbox.broker, &format!("{}/topics/{topic}/partitions/0/records{query}", cluster(&sandbox.broker)))
     };

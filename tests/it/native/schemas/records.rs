@@ -23,7 +23,7 @@ fn all_three_formats_are_encoded_and_decoded() {
         ("j", "user.json", "", r#"{"age":30,"exact":0.10000000000000000001}"#),
     ] {
         sandbox.out(&format!("schemas register {topic}-value -f {file}"));
-        sandbox.feed(0, &format!("produce {topic} --schema-registry @R{options}"), value);
+        sandbox.feed(0, &format!("produce {topic} --create --schema-registry @R{options}"), value);
         assert!(sandbox.consume(topic, "-f json --raw").contains(r#""value"#), "{topic}");
         for source in ["--schema-registry @R".to_owned(), format!("--schema-file {file}")] {
             assert_eq!(sandbox.consume(topic, &source), format!("{value}\n"), "{source}");
@@ -75,7 +75,7 @@ fn produce_reads_what_consume_writes_without_losing_anything() {
         json!({"key_hex": "80", "value": "two\nlines \u{0}"}),
         json!({"value_hex": "0e0278", "headers": [{"name": "__value_schema_id", "value_hex": "0000000001"}]}),
     ];
-    sandbox.feed(0, "produce orders --input-format json", &odd.map(|line| line.to_string()).join("\n"));
+    sandbox.feed(0, "produce orders --input-format json --allow-partial", &odd.map(|line| line.to_string()).join("\n"));
     let all = |topic: &str| {
         let mut records = lines(&sandbox.consume(topic, "-f json --raw").replace(topic, "t"));
         records.sort_by_key(|record| (record["partition"].as_i64(), record["offset"].as_i64()));
@@ -88,7 +88,7 @@ fn produce_reads_what_consume_writes_without_losing_anything() {
     for (copy, options) in [("decoded", " --schema-registry @R"), ("bytes", "")] {
         sandbox.out(&format!("topics create {copy} -p 3"));
         let dump = sandbox.consume("orders", &format!("-f json{options}"));
-        sandbox.feed(0, &format!("produce {copy} --input-format json{options}"), &dump);
+        sandbox.feed(0, &format!("produce {copy} --input-format json --allow-partial{options}"), &dump);
         assert_eq!(all(copy), all("orders"), "{copy}");
     }
     assert!(
@@ -170,6 +170,13 @@ fn the_rest_api_encodes_decodes_and_masks() {
         ["field:id=77", "Bern", "field:to=Bern", "header:source=shop", "order+from:1+until:3"].map(found),
         [1, 0, 0, 0, 6]
     );
+
+    assert_eq!(produce(json!({"data": data})).json()["value"]["subject"], "orders-value");
+    for plain in [json!({"data": "text"}), json!({"type": "JSON", "data": data})] {
+        assert_eq!(produce(plain).status, 400);
+    }
+    let raw = request(&sandbox.broker, "POST", &format!("{topic}/records?raw=true"), r#"{"value": {"data": "text"}}"#);
+    assert_eq!(raw.json()["value"], json!({"type": "STRING", "size": 4}));
 }
 
 #[test]
@@ -226,7 +233,7 @@ fn a_replay_encodes_with_the_schema_of_the_topics_context() {
         sandbox.out(&format!("schemas register {subject} -f t.avsc"));
     }
     let value = "{\"lon\":13,\"lat\":52}\n";
-    sandbox.feed(0, "produce pos --schema-registry @R --subject :.eu:pos-value", value);
+    sandbox.feed(0, "produce pos --create --schema-registry @R --subject :.eu:pos-value", value);
     let dump = sandbox.consume("pos", "--schema-registry @R -f json");
     sandbox.feed(0, "produce pos --schema-registry @R --input-format json", &dump);
     assert_eq!(sandbox.consume("pos", "--schema-registry @R"), value.repeat(2));

@@ -24,7 +24,7 @@ fn fail_over_without_recovery(old: &Side, active: &Side, topics: &[&str]) {
 /// Writes a record with the key `a`.
 fn produce_at(side: &Side, topic: &str, value: &str, timestamp: i64) {
     let record = format!(r#"{{"key":"a","value":"{value}","timestamp":{timestamp}}}"#);
-    side.produce(&format!("{topic} --input-format json"), &record);
+    side.produce(&format!("{topic} --input-format json --allow-partial"), &record);
 }
 
 /// Copies everything, fails over and recovers. Returns the preview of the fail back.

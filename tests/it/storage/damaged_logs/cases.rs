@@ -247,7 +247,7 @@ fn a_check_waits_for_a_compaction_that_is_replacing_a_segment() {
 #[test]
 fn a_replay_refuses_a_second_replica_and_a_directory_without_a_partition() {
     let (root, broker) = (tempfile::tempdir().unwrap(), Broker::start());
-    TestClient::connect(&broker.bootstrap()).create("t", 2, &[]);
+    TestClient::connect(&broker.bootstrap()).create("t", 2, &["retention.ms=-1"]);
     let [one, two] = ["a", "b"].map(|name| log_of(root.path(), name, (0..3).map(|offset| batch(offset, 0, b"v"))));
     let replay = |dump: String| {
         run_with_stdin(&mut logbus(["produce", "t", "--input-format", "json", "-b", &broker.bootstrap()]), &dump)

@@ -8,21 +8,22 @@ use crate::error::CliError;
 use logbus_model::SuggestedCommand;
 use logbus_record_io::produce::{Chosen, Encoders, no_registry};
 use logbus_records::{Encoder, Format, LocalSchema, Part};
-use logbus_registry::{RegistryClient, SchemaFile, URL_VARIABLE};
+use logbus_registry::{RegistryClient, RegistryError, SchemaFile, URL_VARIABLE};
 use logbus_schema::SchemaType;
 
-/// Timeout of a lookup that only serves a warning.
-const WARNING_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout of the list of all subjects, which only helps to notice a mistake.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
+const RAW_HINT: &str = "--raw sends the records unchanged, without the Schema Registry";
 
 /// The schema options of `produce`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
     registry: RegistryUrl,
-    /// Encode values with the schema of this subject [default: TOPIC-value if it exists, with --schema-registry]
+    /// Encode values with the schema of this subject [default: TOPIC-value if it exists]
     #[arg(long, value_name = "SUBJECT", help_heading = "Schemas", conflicts_with = "raw")]
     subject: Option<String>,
-    /// Encode keys with the schema of this subject [default: TOPIC-key if it exists, with --schema-registry]
+    /// Encode keys with the schema of this subject [default: TOPIC-key if it exists]
     #[arg(long, value_name = "SUBJECT", help_heading = "Schemas", conflicts_with = "raw")]
     key_subject: Option<String>,
     /// Version of the values' subject [default: the latest]
@@ -35,6 +36,7 @@ pub(crate) struct Options {
 /// The contents of the input lines.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lines {
+    Keys,
     Values,
     KeysAndValues,
     Records,
@@ -46,7 +48,7 @@ impl Options {
         self.files.raw
     }
 
-    /// Fetches the schemas.
+    /// Fetches the schemas. A topic's own subjects apply wherever the registry is configured.
     pub async fn encoders(
         &self,
         topic: &str,
@@ -62,18 +64,14 @@ impl Options {
             parts.map(|part| self.files.named_formats(part).is_some_and(|rules| rules.of(topic) != Format::default()));
         let converts =
             parts.map(|part| self.subject(part).is_some() || part == Part::Value && self.schema_version.is_some());
-        let is_in_lines = |part| lines != Lines::Values || part == Part::Value;
+        let is_in_lines = |part| !matches!((lines, part), (Lines::Keys, Part::Value) | (Lines::Values, Part::Key));
         // A record names its own schema.
         let needs_subject =
             |part| formats[part as usize].needs_schema() && is_in_lines(part) && lines != Lines::Records;
         let names_schema = |part| self.subject(part).is_some() || self.files.of(part) != (None, None);
-        let wants_schemas =
-            has_url || self.schema_version.is_some() || names_schema(Part::Key) || names_schema(Part::Value);
-        let registry = match self.registry.client(connection) {
-            _ if self.files.raw => None,
-            Err(error) if wants_schemas || parts.into_iter().any(needs_subject) => return Err(error),
-            registry => registry.ok().flatten(),
-        };
+        let registry = if self.files.raw { Ok(None) } else { self.registry.client(connection) };
+        let registry = registry.map_err(|error| error.or_hint(RAW_HINT))?;
+
         let mut chosen = [None, None];
         for part in parts.into_iter().filter(|part| is_in_lines(*part) && !self.files.raw) {
             let format = formats[part as usize];
@@ -83,7 +81,7 @@ impl Options {
                     part.name()
                 )));
             }
-            if !format.allows_schema() || !wants_schemas && !needs_subject(part) {
+            if !format.allows_schema() {
                 continue;
             }
             let found = self.choose(topic, part, format, registry.as_ref()).await?;
@@ -99,19 +97,13 @@ impl Options {
                     return Err(CliError::usage(message)
                         .with_hint(format!("name a schema file, or a registry with the subject {subject}")));
                 }
-                None => report_missing_subject(topic, part, registry.as_ref(), quiet).await,
-            }
-        }
-        let is_plain = !wants_schemas && formats[Part::Value as usize] == Format::default() && lines != Lines::Records;
-        if let Some(registry) = registry.as_ref().filter(|_| is_plain) {
-            // Scripts rely on plain lines being sent unchanged, whatever their client file contains.
-            let subject = Part::Value.subject(topic);
-            if let Ok(Some(_)) = registry.clone().with_timeout(WARNING_TIMEOUT).latest(&subject).await {
-                note!("warning: subject {subject} exists, but plain values are not encoded with it");
-                note!(
-                    "hint: add --subject {} to encode them, or --raw to send them unchanged",
-                    logbus_model::shell_word(&subject)
-                );
+                None => {
+                    let Some(registry) = registry.as_ref().filter(|_| part == Part::Value) else { continue };
+                    check_no_record_subject(topic, registry).await?;
+                    if has_url && !quiet {
+                        note!("note: there is no subject {}", part.subject(topic));
+                    }
+                }
             }
         }
         Ok(Encoders::new(topic, registry, chosen, formats, names_format, converts))
@@ -160,7 +152,7 @@ impl Options {
                 (registry, found)
             }
             (Some(registry), None) if is_explicit => (registry, registry.version(&subject, version).await?),
-            (Some(registry), None) => match registry.latest(&subject).await? {
+            (Some(registry), None) => match registry.latest(&subject).await.map_err(|e| lookup_error(&subject, e))? {
                 Some(found) => (registry, found),
                 None => return Ok(None),
             },
@@ -179,20 +171,21 @@ impl Options {
     }
 }
 
-/// Reports that plain lines are sent. It is a warning if the topic has subjects that are named after records.
-async fn report_missing_subject(topic: &str, part: Part, registry: Option<&RegistryClient>, quiet: bool) {
-    let Some(registry) = registry.filter(|_| part == Part::Value) else { return };
-    let subjects = registry.clone().with_timeout(WARNING_TIMEOUT).subjects(false).await.unwrap_or_default();
+fn lookup_error(subject: &str, error: RegistryError) -> CliError {
+    let doubt = format!("the records may need the schema of subject {subject}; {RAW_HINT}");
+    CliError::from(error).with_details(vec![doubt])
+}
+
+/// Refuses plain values for a topic whose subjects are named after records (`TopicRecordNameStrategy`).
+async fn check_no_record_subject(topic: &str, registry: &RegistryClient) -> Result<(), CliError> {
+    let subjects = registry.clone().with_timeout(LISTING_TIMEOUT).subjects(false).await.unwrap_or_default();
     let is_of_record = |subject: &&String| {
         let name = subject.strip_prefix(topic).and_then(|rest| rest.strip_prefix('-'));
         name.is_some_and(|name| !name.contains('-') && name != Part::Key.name())
     };
-    match subjects.iter().find(is_of_record) {
-        Some(other) => {
-            note!("warning: there is no subject {}, so values are sent unchanged", part.subject(topic));
-            note!("hint: add --subject {} to encode them, or --raw", logbus_model::shell_word(other));
-        }
-        None if !quiet => note!("note: there is no subject {}", part.subject(topic)),
-        None => {}
-    }
+    let Some(other) = subjects.iter().find(is_of_record) else { return Ok(()) };
+
+    let error = CliError::failed(format!("topic {topic} has the subject {other}, but no {}", Part::Value.subject(topic)));
+    let other = logbus_model::shell_word(other);
+    Err(error.with_hint(format!("add --subject {other} to encode the values, or --raw to send them unchanged")))
 }

@@ -1,7 +1,7 @@
 //! Reads a whole file, or all of stdin, as the value of one record.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::Read as _;
 use std::path::Path;
 
 use crate::error::CliError;
@@ -9,14 +9,8 @@ use crate::error::CliError;
 /// The amount by which the input may exceed `max.request.size`, because a schema may encode it in fewer bytes.
 const ALLOWANCE_BYTES: u64 = 16 << 20;
 
-/// Returns the unchanged bytes of `file`, or of stdin.
-pub(super) fn read(file: Option<&Path>, max_request_size: usize) -> Result<Vec<u8>, CliError> {
-    let name = file.unwrap_or(Path::new("stdin"));
-    let source: Box<dyn Read> = match file {
-        Some(path) => Box::new(File::open(path).map_err(|error| CliError::file("open", name, &error))?),
-        None => Box::new(io::stdin()),
-    };
-
+/// Returns the unchanged bytes of the input.
+pub(super) fn read(source: File, name: &Path, max_request_size: usize) -> Result<Vec<u8>, CliError> {
     let limit = max_request_size as u64 + ALLOWANCE_BYTES;
     let mut value = Vec::new();
     source.take(limit + 1).read_to_end(&mut value).map_err(|error| CliError::file("read", name, &error))?;

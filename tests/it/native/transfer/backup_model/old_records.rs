@@ -167,7 +167,13 @@ impl Model {
         self.create_target(name, target);
         let dump = self.source.done(&format!("consume {name} --from-beginning --until end -f json -q"));
 
-        let ran = self.destination.run(&format!("produce {target} --input-format json"), &dump);
+        let line = format!("produce {target} --input-format json");
+        let mut ran = self.destination.run(&line, &dump);
+        if ran.code == 1 && self.topics[name].logs.iter().flatten().any(is_old) {
+            ran = self.destination.run(&format!("{line} --allow-partial"), &dump);
+        } else {
+            assert_eq!(counted(&ran), 0, "a replay sent expired records: {ran:?}");
+        }
         self.history.push(format!("replay {name} to {target}: exit code {}", ran.code));
         self.check_kept(name, target, &self.topics[name].logs.concat(), &ran);
         self.count("replay");
