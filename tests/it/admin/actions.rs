@@ -106,6 +106,11 @@ fn paste(preview: &Value) {
     paste_with_input(preview, "");
 }
 
+/// Adds --execute to the command of a preview, which would otherwise ask on a terminal before a permanent change.
+fn confirmed(preview: &Value) -> Value {
+    json!({"command": preview["command"].as_str().unwrap().replace(" -b ", " --execute -b ")})
+}
+
 #[track_caller]
 fn paste_with_input(preview: &Value, input: &str) {
     let script = format!("logbus() {{ \"$LOGBUS\" \"$@\"; }}; {}", preview["command"].as_str().unwrap());
@@ -241,7 +246,7 @@ fn a_profile_blocks_what_it_forbids() {
     let trim = json!({"type": "delete_records", "topic": "orders", "all": true});
     let offsets = json!({"type": "delete_offsets", "group": "h", "topic": "orders"});
     let user = json!({"type": "set_password", "user": "u", "mechanism": "SCRAM-SHA-512", "password": "p"});
-    setup.tool("groups reset-offsets h --topic orders --to-earliest --execute");
+    setup.tool("groups reset-offsets h --topic orders --to-earliest --create --execute");
     for (line, actions, reason) in [
         ("logbus.protect=ord*", [&delete, &reset, &trim, &offsets], "is protected by ord*"),
         ("logbus.read.only=true", [&delete, &produce, &trim, &user], "read-only"),

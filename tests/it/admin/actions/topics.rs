@@ -69,7 +69,7 @@ fn a_config_change_shows_its_data_loss_and_can_be_undone() {
     assert_eq!(overrides(), before);
 
     let preview = console.preview(&action);
-    paste(&preview);
+    paste(&super::confirmed(&preview));
     assert_eq!(overrides(), after);
     console.assert_stale(&preview, "the configs of topic orders changed");
 }

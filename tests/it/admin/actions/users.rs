@@ -59,7 +59,7 @@ fn manages_users_without_ever_repeating_a_password() {
     let change = console.preview(&set("bob", SHA_256, "hunter2-c"));
     assert_says(&change, "lines", "the current password would stop working");
     assert_eq!(change["confirm_with"], "bob");
-    paste_with_input(&change, "hunter2-c\n");
+    paste_with_input(&super::confirmed(&change), "hunter2-c\n");
     assert!(wait_until(|| authenticates(&node, "bob", "hunter2-c")) && !authenticates(&node, "bob", "hunter2-a"));
     let second = console.preview(&set("bob", "SCRAM-SHA-512", "hunter2-d"));
     assert_says(&second, "warnings", "SCRAM-SHA-256 credential keeps its own password");
@@ -84,7 +84,7 @@ fn manages_users_without_ever_repeating_a_password() {
     for mechanism in [SHA_256, "SCRAM-SHA-512"] {
         console.apply(&set(HOSTILE, mechanism, "hunter2-e"));
     }
-    paste(&console.preview(&json!({"type": "delete_user", "user": HOSTILE})));
+    paste(&super::confirmed(&console.preview(&json!({"type": "delete_user", "user": HOSTILE}))));
     assert_eq!(users(), "bob\n");
     let delete = json!({"type": "delete_user", "user": "bob"});
     assert_eq!(console.apply(&delete)["lines"][0], "Deleted user bob (SCRAM-SHA-256, SCRAM-SHA-512).");
