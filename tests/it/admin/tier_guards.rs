@@ -66,7 +66,7 @@ fn removing_the_override_that_tiers_a_topic_warns_like_setting_it_to_false() {
     }
     let guarded = tiered.run(&format!("{unset} --command-config {}", profile.display()));
     assert!(guarded.code != 0 && guarded.err.contains("can cause data loss"), "{}", guarded.err);
-    assert!(text(&tiered.run(unset)).contains(WARNING));
+    assert!(text(&tiered.run(&format!("{unset} --execute"))).contains(WARNING));
     assert!(!text(&tiered.run(&format!("{unset} --dry-run"))).contains("permanently"), "it is no longer tiered");
 }
 

@@ -55,7 +55,7 @@ fn cluster_wide_timestamp_type_and_retention_apply_to_existing_partitions_and_su
     set(&broker, "set --all-brokers log.message.timestamp.type=LogAppendTime");
     assert!(is_stamped(&client));
     assert_eq!(client.fetch("t", 0, 0).log_start_offset, 0);
-    set(&broker, "set --all-brokers log.retention.ms=1");
+    set(&broker, "set --all-brokers log.retention.ms=1 --execute");
     assert!(wait_until(|| client.fetch("t", 0, 2).log_start_offset == 2), "nothing was deleted");
     broker.terminate();
     broker.restart();
