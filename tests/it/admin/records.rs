@@ -163,7 +163,7 @@ fn check_transactions(bootstrap: &str) {
 
     let (all, is_partial) = read_all_by_rest(&daemon, "txn", "read_uncommitted=true");
     assert_eq!((all.len(), is_partial), (59, false));
-    assert_eq!(read_all(&daemon, "txn", "partition=0&from=earliest&search=read:uncommitted", 20).0, all);
+    assert_eq!(read_all(&daemon, "txn", "partition=0&from=earliest&search=read:uncommitted", 100).0, all);
 
     expected.reverse();
     assert_eq!(read_all(&daemon, "txn", "from=newest", 2).0, expected);

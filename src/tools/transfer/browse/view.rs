@@ -63,7 +63,7 @@ impl View {
 
     /// Returns whether a read may pass over any number of records.
     pub(super) const fn is_search(&self) -> bool {
-        self.search.has_conditions() || !self.times.is_all()
+        self.search.has_conditions() || self.times.until_ms().is_some()
     }
 
     /// Returns whether a forward read ends before this record.

@@ -37,16 +37,12 @@ pub(crate) struct ProduceBatchEntry {
     /// An ID that is unique within the request.
     #[cfg_attr(test, schema(min_length = 1, max_length = 80))]
     id: String,
-    #[serde(default)]
     partition_id: Option<i32>,
-    #[serde(default)]
     headers: Option<Vec<ProduceHeader>>,
-    #[serde(default)]
     key: Option<Payload>,
     #[serde(default, deserialize_with = "present")]
     #[cfg_attr(test, schema(value_type = Option<Payload>))]
     value: Option<Option<Payload>>,
-    #[serde(default)]
     timestamp: Option<String>,
 }
 
