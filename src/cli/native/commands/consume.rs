@@ -156,7 +156,8 @@ impl Args {
         let mut outcome = Outcome::default();
         let result = block_on(self.read_undoably(Cluster::new(client), config, &query, &decoder, &mut outcome))?;
 
-        if !self.quiet {
+        // After a closed pipe, it is not known how many records were read from it.
+        if !self.quiet && !matches!(result, Ok(Ending::Closed)) {
             outcome.print_summary(&query, result.is_ok(), started.elapsed());
         }
         outcome.report(&self, result?, &query, &decoder)
