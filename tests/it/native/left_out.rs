@@ -136,7 +136,7 @@ fn the_daemon_reports_the_offsets_behind_an_open_transaction() {
     for query in ["from=earliest&limit=6", "search=until:5"] {
         assert_eq!(page(&broker, query)["missing"], json!([]), "{query} ends before the transaction");
     }
-    let body = json!({"statement": "SELECT count(*) FROM t", "timeout_ms": 4000}).to_string();
+    let body = json!({"statement": "SELECT count(*) FROM t", "timeout_ms": 4000, "allow_partial": true}).to_string();
     let result = request(&broker, "POST", &format!("{}/query", cluster(&broker)), &body).json();
     assert_eq!((&result["rows"], &result["summary"]["warnings"]), (&json!([[10]]), &line), "{result}");
     assert_eq!(result["summary"]["missing"].as_array().unwrap().len(), 1);
