@@ -70,6 +70,7 @@ fn a_pattern_deletes_only_ordinary_topics_and_keeps_the_protections() {
     done(&broker, &format!("profiles create careful -b {} --protect test-b", broker.bootstrap()));
     assert_eq!(run(&broker, "topics delete test-* --execute -C careful").code, 1);
     assert_eq!(topics(), before);
+    done(&broker, "profiles delete careful");
 
     assert_eq!(done(&broker, "topics delete test-a test-? --execute -o name").out.lines().count(), 2);
     assert!(!topics().contains("test-"));

@@ -141,7 +141,7 @@ fn a_profile_blocks_changes_by_native_commands_and_kafka_named_tools() {
     for words in [
         "topics delete prod-orders --yes",
         "groups reset-offsets prod-readers --topic test-orders --to-earliest --create --execute",
-        "groups reset-offsets g --topic prod-orders --to-earliest --execute",
+        "groups reset-offsets g --topic prod-orders --to-earliest --create --execute",
         "groups delete prod-readers --yes",
         "topics trim prod-orders --all --yes",
         "configs set --topic prod-orders retention.ms=1",
@@ -160,6 +160,8 @@ fn a_profile_blocks_changes_by_native_commands_and_kafka_named_tools() {
     let refused = tool(Some("work"), "prod-orders");
     assert!(refused.code == 1 && refused.out.contains("is protected by prod-*"), "{}{}", refused.out, refused.err);
     assert_eq!(tool(Some("work"), "test-orders").code, 0);
+    assert_eq!(tool(None, "prod-orders").code, 1);
+    done(home, "profiles delete look work");
     assert_eq!(tool(None, "prod-orders").code, 0);
 }
 
@@ -175,14 +177,15 @@ fn a_copy_reads_from_a_read_only_cluster_and_obeys_the_destination_profile() {
     assert_eq!(sent.code, 0, "{}", sent.err);
     done(home, &format!("profiles create prod -b {} --read-only", from.bootstrap()));
     done(home, &format!("profiles create staging -b {}", to.bootstrap()));
-    done(home, &format!("profiles create archive -b {} --read-only", to.bootstrap()));
     let copied = |words: &str| run(home, &format!("copy orders {words} -C prod"));
     for other in [format!("orders --to-bootstrap-server {}", to.bootstrap()), "copies --to-profile staging".to_owned()]
     {
         let copied = copied(&other);
         assert!(copied.code == 0 && copied.out.starts_with("copied 2 records"), "{}{}", copied.out, copied.err);
     }
+    done(home, &format!("profiles create archive -b {} --read-only", to.bootstrap()));
     for (same, profile) in [
+        (format!("copies --to-bootstrap-server {} --append", to.bootstrap()), "archive"),
         ("copies".to_owned(), "prod"),
         (format!("copies --to-bootstrap-server {}", from.bootstrap()), "prod"),
         ("copies --to-profile archive --append".to_owned(), "archive"),
@@ -198,6 +201,7 @@ fn a_copy_reads_from_a_read_only_cluster_and_obeys_the_destination_profile() {
     let renamed = from.bootstrap().replace("127.0.0.1", "localhost");
     let refused = copied(&format!("copies --to-bootstrap-server {renamed}"));
     assert!(refused.err.contains("blocked by profile prod: the profile is read-only"), "{}", refused.err);
+    done(home, "profiles delete archive");
     let redrive = format!("redrive orders copies -C prod --to-bootstrap-server {}", to.bootstrap());
     let refused = run(home, &format!("{redrive} --dry-run"));
     assert!(refused.code == 1 && refused.err.contains("hint: use --state FILE to save progress"), "{}", refused.err);

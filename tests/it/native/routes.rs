@@ -144,9 +144,9 @@ fn clusters_with_the_default_id_of_the_container_images_are_told_apart() {
     };
     let local = start(&[]);
     let remote = start(&[&format!("advertised.listeners=PLAINTEXT://{}", local.bootstrap())]);
-    done(&format!("produce t -b {}", local.bootstrap()));
+    done(&format!("produce t --create -b {}", local.bootstrap()));
     let mapped = format!("--map-address {}={}", local.bootstrap(), remote.bootstrap());
-    done(&format!("produce t -b {} {mapped}", remote.bootstrap()));
+    done(&format!("produce t --create -b {} {mapped}", remote.bootstrap()));
     assert_ne!(run(&format!("topics trim t --all --yes -b {}", remote.bootstrap())).code, 0);
     let read = run(&format!("consume t --from-beginning --until end -b {}", remote.bootstrap()));
     assert!(read.code == 3 && read.err.contains("another cluster with the same default ID"), "{read:?}");
@@ -196,7 +196,7 @@ fn an_in_sync_broker_that_never_responds_has_no_offline_partitions_until_it_stop
     let cluster = LocalCluster::start(3, &[]);
     let servers: Vec<&str> = cluster.bootstrap().split(',').collect();
     done(&format!("topics create t --partitions 3 --replication-factor 3 -b {}", servers[0]));
-    done(&format!("groups reset-offsets billing --topic t --to-earliest --execute -b {}", servers[0]));
+    done(&format!("groups reset-offsets billing --topic t --to-earliest --create --execute -b {}", servers[0]));
     cluster.wait_until_in_sync();
 
     // The kernel completes its connections, and nothing reads them, as at `max.connections`.
@@ -276,7 +276,7 @@ fn swapped_mappings_are_refused() {
 fn a_running_consumer_stops_when_its_address_leads_to_a_new_cluster() {
     let mut broker = Broker::start();
     let cluster = format!("-b {}", broker.bootstrap());
-    done(&format!("produce t {cluster}"));
+    done(&format!("produce t --create {cluster}"));
     let old = done(&format!("cluster id {cluster}"));
     let mut command = logbus(format!("consume t --from earliest {cluster}").split(' '));
     let mut consumer = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -376,9 +376,9 @@ fn an_invalid_route_is_an_error_that_shows_no_password() {
 fn a_printed_undo_command_and_a_hint_run_on_the_same_cluster() {
     let broker = advertising("kafka.invalid:9092");
     let cluster = format!("-b kafka.invalid:9092 --map-address kafka.invalid:9092={}", broker.bootstrap());
-    done(&format!("produce t {cluster}"));
-    done(&format!("groups reset-offsets g --topic t --to-latest --execute {cluster}"));
-    let reset = run(&format!("groups reset-offsets g --topic t --to-earliest --execute {cluster}"));
+    done(&format!("produce t --create {cluster}"));
+    done(&format!("groups reset-offsets g --topic t --to-latest --create --execute {cluster}"));
+    let reset = run(&format!("groups reset-offsets g --topic t --to-earliest --create --execute {cluster}"));
     let undo = reset.err.lines().find_map(|line| line.strip_prefix("to undo: logbus ")).unwrap();
     assert!(undo.ends_with(&cluster), "{undo}");
     done(undo);

@@ -49,11 +49,11 @@ fn hook_steps() -> [(&'static str, Vec<&'static str>); 4] {
 /// Runs each of [`hook_steps`], asserts that none changes the cluster, and returns whether a hook created `ran`.
 fn run_hooks(more: &[&str], code: i32, outcome: &str, text: &str) -> bool {
     let (broker, operator) = lagging_group();
-    operator.logbus("groups reset-offsets idle --topic orders --to-earliest --execute");
-    let profile =
-        operator.program("logbus", &["profiles", "create", "viewer", "-b", &broker.bootstrap(), "--read-only"]);
-    assert_eq!(profile.code, 0, "{}", profile.err);
+    operator.logbus("groups reset-offsets idle --topic orders --to-earliest --create --execute");
     let _member = stuck_member(&operator, 5);
+    if more.contains(&"viewer") {
+        operator.logbus(&format!("profiles create viewer -b {} --read-only", broker.bootstrap()));
+    }
     std::thread::scope(|scope| {
         for (runbook, words) in hook_steps() {
             let operator = &operator;
@@ -144,11 +144,12 @@ fn a_reset_without_a_target_skips_no_records() {
 }
 
 #[test]
-fn a_reset_of_a_mistyped_group_says_that_it_is_new() {
+fn a_reset_of_a_mistyped_group_is_refused() {
     let (_broker, operator) = lagging_group();
-    assert!(operator.expect("offset-reset", &["biling"], 5, "unresolved").out.contains("did you mean billing?"));
-    let ran = operator.expect("offset-reset", &["biling", "--topic", "orders", "--to-earliest"], 0, "fixed");
-    assert!(ran.out.contains("did you mean billing?") && ran.out.contains("created the new group"), "{}", ran.out);
+    let reset = ["biling", "--topic", "orders", "--to-earliest", "--create"];
+    let refused = operator.expect("offset-reset", &reset[..4], 1, "failed");
+    assert!(refused.err.contains("did you mean group billing?"), "{}{}", refused.out, refused.err);
+    assert!(operator.expect("offset-reset", &reset, 0, "fixed").out.contains("created the new group"));
 }
 
 #[test]
