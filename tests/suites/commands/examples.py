@@ -57,6 +57,7 @@ class Break(NamedTuple):
 BREAKS: list[Break] = [
     Break(r"^logbus lag\b", step="`verdict`", field="verdict"),
     Break(r"^logbus lag\b", step="`finding`", field="finding"),
+    Break(r"^logbus topics alter .*--partitions", step="adding partitions"),
 ]
 
 PROGRAMS = {"logbus", "echo", "printf", "seq", "sed", "jq", "head", "tail", "grep"}
@@ -74,6 +75,7 @@ SKIPPED = {
 }
 USAGE_ERROR = 2
 CONNECTION = f"-b {sandbox.BROKER} --schema-registry http://{sandbox.ADMIN}"
+KAFKA_CONNECTION = f"--bootstrap-server {sandbox.BROKER}"
 SETUP = (
     # This changes nothing, but fails until every controller has registered.
     "until logbus features upgrade group.version=1 --execute; do sleep 0.2; done",
@@ -83,8 +85,7 @@ SETUP = (
         for t in ("orders", "payments", "clicks")
     ),
     # The last release runs these lines, and this tool creates a group in every release.
-    f"logbus kafka-consumer-groups --bootstrap-server {sandbox.BROKER} --group billing --topic orders"
-    " --reset-offsets --to-offset 5 --execute",
+    f"logbus kafka-consumer-groups {KAFKA_CONNECTION} --group billing --topic orders --reset-offsets --to-offset 5 --execute",
     *(f"logbus profiles create {name} {CONNECTION}" for name in ("prod", "staging")),
     "touch client.properties admin.properties alice.properties",
 )

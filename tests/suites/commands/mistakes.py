@@ -238,7 +238,9 @@ class Mistakes:
             with self.tally.step(shlex.join(line), walker.history):
                 outcome, changes = self.run(line)
                 require(bool(changes) == (given == name), f"it changed: {describe(changes) or 'nothing'}")
-                require((outcome.code == 0) == bool(changes), f"it exits with {outcome.code}")
+                # For Kafka's tool, an empty pattern selects nothing, which is no error.
+                is_no_order = line[0] == "kafka-topics" and not given
+                require((outcome.code == 0) == bool(changes) or is_no_order, f"it exits with {outcome.code}")
                 others = {key: change for key, change in changes.items() if key.name not in {*line, given}}
                 require(not others, f"it deleted what was not named: {describe(others)}")
                 self.tally.effects["Kafka-named deletion"] += bool(changes)

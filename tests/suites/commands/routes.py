@@ -34,6 +34,8 @@ MAY_BE_UNKNOWN = {
     "it creates that name": r"POST /topics topic_name|PUT /users/.* user_name",
     "it applies to a name that may come later": r"\w+ /acls\S* (resource_name|principal|host)|.* entity_name"
     r"|.*role:declare consumer_group_id",
+    "as in Confluent's API, a broker takes any config for its plugins": r"(PUT|POST) /broker\S*configs\S* name",
+    "as in Confluent's API, a config that is not set can be reset": r"DELETE \S*configs\S* name",
 }
 # Confluent's API deletes a topic without a confirmation.
 EXPLICIT_ORDERS = ("DELETE /topics/{topic_name}",)
@@ -74,7 +76,7 @@ class Routes:
                 walker.reset()
 
         with self.tally.step(request.route, walker.history):
-            self.check_example(operation, confirmed)
+            self.check_example(operation)
         if request.method != "GET":
             walker.reset()
 
@@ -87,21 +89,21 @@ class Routes:
             require(status >= 400, f"it succeeded, and changed {describe(changes) or 'nothing'}")
         self.tally.effects[mistake.kind.value] += status >= 400
 
-    def check_example(self, operation: Operation, confirmed: Request) -> None:
-        walker, before = self.walker, self.walker.state
-        status, changes = self.change(operation.request)
+    def check_example(self, operation: Operation) -> None:
+        walker, before, request = self.walker, self.walker.state, operation.request
+        status, changes = self.change(request)
         lost = [one for one in deletions.find(before, walker.state, walker.fixtures.planted) if one.kind == "records"]
-        require(not lost or confirmed.route in EXPLICIT_ORDERS, f"it deleted without a confirmation: {lost}")
+        require(not lost or request.route in EXPLICIT_ORDERS, f"it deleted without a confirmation: {lost}")
 
-        if status == CONFLICT and confirmed != operation.request:
-            status, changes = self.change(confirmed)
+        if status == CONFLICT and operation.example.effects:
+            status, changes = self.change(request.with_query(execute="true"))
             self.tally.effects["confirmation"] += bool(changes)
         require(status < 300 or not operation.example.effects, "a request that should work was refused")
 
         for key, wanted in operation.example.effects.items():
             has_happened = key in changes if wanted is ANY else walker.state.get(key) == wanted
             require(has_happened, f"it succeeded, but {key} is {walker.state.get(key)}")
-        is_preview = isinstance(confirmed.body, dict) and confirmed.body.get("validate_only")
+        is_preview = isinstance(request.body, dict) and request.body.get("validate_only")
         require(not (is_preview and changes), f"a preview changed: {describe(changes)}")
         self.tally.effects["change" if changes else "read"] += status < 300
 

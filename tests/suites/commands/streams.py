@@ -31,7 +31,7 @@ STREAM_OPTIONS = {"--follow", "--byte-rate", "--input-format"}
 NOT_PLAYED = {"recover": "it needs a second cluster, to which a standby has failed over"}
 # Each command of `--quick` gets these endings.
 QUICK = {
-    "consume": (Ending.PLAIN, Ending.SIGTERM),
+    "consume": (Ending.PLAIN, Ending.PLAIN, Ending.PLAIN, Ending.SIGTERM),
     "consume --group": (Ending.SIGINT, Ending.CLOSED, Ending.FULL),
     "kafka-console-consumer": (Ending.SIGTERM,),
     "produce": (Ending.SIGINT,),
@@ -98,7 +98,7 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--commands", type=re.compile, default="", metavar="REGEX", help="run only these")
-    parser.add_argument("--quick", action="store_true", help="run ten steps")
+    parser.add_argument("--quick", action="store_true", help="run a dozen steps")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     # A shell starts a background job with SIGINT ignored, and the commands would inherit that.
