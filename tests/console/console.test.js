@@ -42,7 +42,7 @@ async function startPartialDaemon(sandbox) {
   for (const topic of ["payments", "salaries"]) {
     await sandbox.run(`topics create ${topic} -C staging`);
     await sandbox.run(`produce ${topic} -C staging`, "one\n");
-    await sandbox.run(`groups reset-offsets ${topic}-app --topic ${topic} --to-latest --execute -C staging`);
+    await sandbox.run(`groups reset-offsets ${topic}-app --topic ${topic} --to-latest --create --execute -C staging`);
   }
   const anonymous = { role: "operator", read_records: true, topics: "pay*", groups: "pay*" };
   sandbox.write("admin.yaml", JSON.stringify({ access: { anonymous } }));

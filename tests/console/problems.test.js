@@ -59,9 +59,9 @@ setUp(async (sandbox) => {
 
   for (const topic of ["orders", LONGEST_TOPIC]) await run(`topics create ${topic} -p 1`);
   await run(`produce ${LONGEST_TOPIC}`, "unread\n");
-  await run("groups reset-offsets billing --topic orders --to-latest --execute");
+  await run("groups reset-offsets billing --topic orders --to-latest --create --execute");
   for (const group of GROUPS)
-    await run(`groups reset-offsets ${group} --topic ${LONGEST_TOPIC} --to-earliest --execute`);
+    await run(`groups reset-offsets ${group} --topic ${LONGEST_TOPIC} --to-earliest --create --execute`);
   await run("groups declare team-* --service --limit 1s");
 
   daemon = await sandbox.admin(`-C shop -b ${nodes[0].kafka}`);

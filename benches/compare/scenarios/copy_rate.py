@@ -159,7 +159,7 @@ def follow_idle_topics(logbus: str, copier: str, options: list[str], seconds: fl
         every_topic = " ".join(f"--topic {topic}" for topic in topics)
         undo = clusters.directory / "undo.json"
         clusters.run(
-            f"groups reset-offsets readers {every_topic} --to-latest --execute --backup {undo} -b {clusters.source}"
+            f"groups reset-offsets readers {every_topic} --to-latest --create --execute --backup {undo} -b {clusters.source}"
         )
         command = [copier, *clusters.copy("* *").split(), "--state", str(clusters.directory / "state"), "--follow"]
         process = processes.start(command + options, log)

@@ -32,7 +32,7 @@ def commit(sock: socket.socket, group: str, topic: str, offset: int = 0) -> bool
 def create_offsets_topic(broker: brokers.Broker, topic: str, group: str = "first") -> None:
     """Commits for one group with a client that waits until the broker has created `__consumer_offsets`."""
     undo = f"{broker.directory}/{group}-{topic}.undo"
-    broker.tool("groups", "reset-offsets", group, "--topic", topic, "--to-earliest", "--execute", "--backup", undo)
+    broker.tool("groups", "reset-offsets", group, "--topic", topic, "--to-earliest", "--create", "--execute", "--backup", undo)
 
 
 def fill(broker: brokers.Broker, partitions: int, groups: int) -> list[str]:

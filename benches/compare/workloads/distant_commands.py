@@ -22,7 +22,7 @@ def listing(line: str, limit: int | None = None) -> Row:
 
 
 CREATE_TOPIC = "topics create scratch-{n} -p 3"
-CREATE_GROUP = "groups reset-offsets scratch-{n} --topic topic-0 --to-earliest --execute"
+CREATE_GROUP = "groups reset-offsets scratch-{n} --topic topic-0 --to-earliest --create --execute"
 
 KAFKA_TOOLS = [
     listing("kafka-consumer-groups --describe --all-groups", 15),

@@ -21,7 +21,7 @@ use crate::journal::later_changes::has_committed;
 use crate::{ActionError, Context, Result};
 use logbus_client::{At, Cluster};
 use logbus_model::{ErrorCode, SuggestedCommand};
-use logbus_ops::groups::{self, saved};
+use logbus_ops::groups::{saved, undo_file};
 use logbus_ops::usage::{self, Committing};
 use logbus_text::display;
 
@@ -54,21 +54,16 @@ async fn committing(context: &Context, group: &str, offsets: &[(At, Option<i64>)
         {
             Committing::No
         }
-        Committing::Probably(_)
-            if has_committed(&context.cluster, context.journal.as_ref(), group, offsets).await
+        // A series of resets looks like a schedule. The daemon has no journal, but it has undo files.
+        Committing::Probably(schedule)
+            if (undo_file::explains_commit(group, schedule.last_ms)
+                || has_committed(&context.cluster, context.journal.as_ref(), group, offsets).await)
                 && !usage::has_consumers_commit(&context.cluster, group, &partitions).await =>
         {
             Committing::No
         }
         committing => committing,
     }
-}
-
-/// Returns the name of an existing group that a name may be a typo of.
-async fn nearest_group(cluster: &Cluster, group: &str) -> Option<String> {
-    // The list only serves the suggestion.
-    let known = groups::list(cluster, &[], &[]).await.unwrap_or_default().best_effort();
-    logbus_config::table::nearest_of(group, known.iter().map(|listed| listed.group.as_str())).map(str::to_owned)
 }
 
 /// Refuses offsets that were saved for another cluster, or for earlier topics with the same names.

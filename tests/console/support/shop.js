@@ -117,7 +117,7 @@ async function addHostileNames(sandbox) {
     `${JSON.stringify({ [HOSTILE]: HOSTILE }).replace("{", '{"big":12345678901234567890,')}\n`,
   );
   const options = "--topic hostile --to-latest --execute -C production".split(" ");
-  for (const group of [HOSTILE, "g".repeat(240)]) await sandbox.run(["groups", "reset-offsets", group, ...options]);
+  for (const group of [HOSTILE, "g".repeat(240)]) await sandbox.run(["groups", "reset-offsets", group, "--create", ...options]);
 }
 
 /** Opens a transaction that stays open. */
@@ -190,7 +190,7 @@ export async function startShop(sandbox, { failover = false } = {}) {
       for (const start of [60, 120])
         await sandbox.run(producerArgs("production", "clicks"), lines("clicks", start, start + 60));
       for (const [group, topic] of Object.entries(GROUPS))
-        await run(`groups reset-offsets ${group} --topic ${topic} --to-latest --execute`);
+        await run(`groups reset-offsets ${group} --topic ${topic} --to-latest --create --execute`);
     },
     /** Gives a group a member. */
     async joinGroup(group) {

@@ -242,7 +242,7 @@ fn a_profile_blocks_what_it_forbids() {
     let setup = Setup::start(&[]).with_orders();
     let delete = json!({"type": "delete_topic", "topic": "orders"});
     let produce = json!({"type": "produce", "topic": "orders", "value": "v"});
-    let reset = json!({"type": "reset_offsets", "group": "g", "topic": "orders", "to": "latest"});
+    let reset = json!({"type": "reset_offsets", "group": "h", "topic": "orders", "to": "latest"});
     let trim = json!({"type": "delete_records", "topic": "orders", "all": true});
     let offsets = json!({"type": "delete_offsets", "group": "h", "topic": "orders"});
     let user = json!({"type": "set_password", "user": "u", "mechanism": "SCRAM-SHA-512", "password": "p"});

@@ -119,7 +119,7 @@ fn a_killed_broker_is_one_alert() {
     let (cluster, hook) = (LocalCluster::start(3, &[]), Hook::start());
     cluster.tool("topics create clicks -p 12 -r 3");
     cluster.tool("topics create lone --assignment 3");
-    cluster.tool("groups reset-offsets g --topic lone --to-earliest --execute");
+    cluster.tool("groups reset-offsets g --topic lone --to-earliest --create --execute");
     cluster.wait_until_in_sync();
     let options = ["-b", cluster.bootstrap(), "--name", "c", "--alert-webhook", &hook.url("/"), "--alert-delay", "15s"];
     let _daemon = watched(AdminDaemon::start(&options));

@@ -65,7 +65,7 @@ fn run(bootstrap: &str, command_line: &str, input: &str) -> String {
 fn add_lagging_group(bootstrap: &str, records: usize) {
     run(bootstrap, "topics create orders -p 1", "");
     run(bootstrap, "produce orders", &"order\n".repeat(records));
-    run(bootstrap, "groups reset-offsets billing --topic orders --to-earliest --execute", "");
+    run(bootstrap, "groups reset-offsets billing --topic orders --to-earliest --create --execute", "");
 }
 
 #[test]

@@ -93,7 +93,7 @@ fn a_coordinator_on_a_failed_disk_redirects_transactional_offset_commits() {
     let offsets_topic = "offsets.topic.num.partitions=1\noffsets.topic.replication.factor=1";
     let cluster = NodeCluster::start(1, &format!("{TWO_DISKS}\n{offsets_topic}"));
     cluster.tool("topics create t --assignment 0");
-    cluster.tool("groups reset-offsets g --topic t --to-earliest --execute");
+    cluster.tool("groups reset-offsets g --topic t --to-earliest --create --execute");
     let node = &cluster.nodes[0];
     break_dir(node, ["a", "b"].into_iter().find(|dir| node.path(dir).join("__consumer_offsets-0").exists()).unwrap());
     cluster.wait_for_isr("__consumer_offsets", &[]);

@@ -89,7 +89,7 @@ fn the_group_coordinator_loads_old_messages() {
     let settings = "log.dirs=@HOME/a\noffsets.topic.num.partitions=1\noffsets.topic.replication.factor=1";
     let mut cluster = NodeCluster::start(1, settings);
     cluster.tool("topics create t --assignment 0");
-    cluster.tool("groups reset-offsets g --topic t --to-earliest --execute");
+    cluster.tool("groups reset-offsets g --topic t --to-earliest --create --execute");
     cluster.nodes[0].stop();
     replace_log(&cluster.nodes[0], "__consumer_offsets", &old_offset_commit());
     cluster.nodes[0].restart();

@@ -112,7 +112,7 @@ fn prepared_cluster(settings: &[&str]) -> LocalCluster {
 
 fn prepare(cluster: LocalCluster) -> LocalCluster {
     cluster.tool("topics create clicks -p 3");
-    cluster.tool("groups reset-offsets billing --topic clicks --to-earliest --execute");
+    cluster.tool("groups reset-offsets billing --topic clicks --to-earliest --create --execute");
     cluster.tool("topics create paid -p 1");
     let perf =
         "kafka-producer-perf-test --topic paid --num-records 1 --record-size 1 --throughput -1 --transactional-id one";

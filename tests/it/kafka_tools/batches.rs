@@ -11,7 +11,7 @@ fn broker_with_groups() -> Broker {
     let broker = Broker::with(&["offsets.topic.num.partitions=2"]);
     for n in 0..COUNT {
         run(&broker, &format!("topics create t-{n:02} -c retention.ms=99999{n} @B"));
-        run(&broker, &format!("groups reset-offsets g-{n:02} --topic t-{n:02} --to-earliest --execute @B"));
+        run(&broker, &format!("groups reset-offsets g-{n:02} --topic t-{n:02} --to-earliest --create --execute @B"));
     }
     broker
 }

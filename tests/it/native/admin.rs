@@ -102,7 +102,7 @@ fn a_group_named_with_dots_has_a_working_link() {
     let broker = Broker::start();
     let groups = format!("{}/consumer-groups", cluster(&broker));
     let backup = tempfile::tempdir().unwrap();
-    for words in ["topics create t", "groups reset-offsets .. --topic t --to-earliest --execute"] {
+    for words in ["topics create t", "groups reset-offsets .. --topic t --to-earliest --create --execute"] {
         let done =
             logbus(words.split(' ')).env("LOGBUS_UNDO_DIR", backup.path()).args(["-b", &broker.bootstrap()]).output();
         assert!(done.unwrap().status.success(), "{words}");

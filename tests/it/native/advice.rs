@@ -151,7 +151,7 @@ fn a_lag_with_an_offline_partition_is_unknown_and_never_a_partial_sum() {
     let talk = TestClient::connect(cluster.bootstrap().split(',').next().unwrap());
     assert!(wait_until(|| talk.produce("t", survivor as i32, batch_of(b"x", TimestampMs::now())).error_code == 0));
     let is_on_survivor = |group: &String| {
-        cluster.tool(&format!("groups reset-offsets {group} --topic t --to-earliest --execute"));
+        cluster.tool(&format!("groups reset-offsets {group} --topic t --to-earliest --create --execute"));
         data(&cluster.tool(&format!("groups describe {group} -o json")))[0]["coordinator"] == 1
     };
     let group = (0..50).map(|n| format!("g{n}")).find(is_on_survivor).unwrap();

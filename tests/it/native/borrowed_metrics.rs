@@ -79,7 +79,7 @@ fn add_group_with_one_commit(broker: &Broker) {
     produce(&client, "orders", 0, 3);
     produce(&client, "orders", 1, 7);
 
-    let mut reset = logbus("groups reset-offsets billing --topic orders:0 --to-offset 1 --execute".split(' '));
+    let mut reset = logbus("groups reset-offsets billing --topic orders:0 --to-offset 1 --create --execute".split(' '));
     let result = command_result(reset.args(["-b", &broker.bootstrap()]).output().unwrap());
     assert_eq!(result.code, 0, "{}", result.err);
 }

@@ -375,7 +375,7 @@ fn groups_describe_names_the_groups_of_connect_and_streams() {
         ("app", "app-count-repartition", json!({"type": "streams"})),
         ("billing", "app-count-repartition", Value::Null),
     ] {
-        sandbox.out(&format!("groups reset-offsets {group} --topic {topic} --to-earliest --execute {at}"));
+        sandbox.out(&format!("groups reset-offsets {group} --topic {topic} --to-earliest --create --execute {at}"));
         assert_eq!(sandbox.json(&format!("groups describe {group} {at}"))[0]["application"], application);
     }
     assert_contains(&sandbox.out(&format!("groups describe connect-orders {at}")), "Kafka Connect sink orders");

@@ -183,7 +183,7 @@ fn generate_traffic(cluster: &LocalCluster) {
     run_with_stdin(&mut produce(), &lines);
     // Larger than the topic's max.message.bytes.
     run_with_stdin(&mut produce(), &format!("k:{}\n", "x".repeat(2_000)));
-    cluster.try_tool("groups reset-offsets billing --topic orders --to-latest --execute");
+    cluster.try_tool("groups reset-offsets billing --topic orders --to-latest --create --execute");
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn start(nodes: usize, settings: &[&str]) -> LocalCluster {
     cluster.tool("topics create orders");
     cluster.tool("bench produce orders -n 10");
     for group in ["billing", "nightly"] {
-        cluster.tool(&format!("groups reset-offsets {group} --topic orders --to-earliest --execute"));
+        cluster.tool(&format!("groups reset-offsets {group} --topic orders --to-earliest --create --execute"));
     }
     cluster
 }
@@ -70,7 +70,7 @@ fn a_declaration_decides_the_health_of_a_group_until_it_is_undone() {
 #[test]
 fn the_listing_names_the_source_of_each_role_and_the_unused_declarations() {
     let cluster = start(1, &[]);
-    cluster.tool("groups reset-offsets logbus-redrive-orders --topic orders --to-earliest --execute");
+    cluster.tool("groups reset-offsets logbus-redrive-orders --topic orders --to-earliest --create --execute");
     cluster.tool("groups declare night* --job --limit 26h");
     assert!(cluster.tool("groups declare dev-* --ignore").err.contains("no group matches dev-*"));
 

@@ -44,7 +44,7 @@ fn a_leaderless_quorum_is_reported_quickly_with_the_known_voters() {
 fn a_reset_waits_until_its_partitions_have_a_leader() {
     let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"]);
     cluster.tool("topics create any --partitions 1 --replication-factor 3");
-    cluster.tool("groups reset-offsets readers --topic any --to-earliest --execute");
+    cluster.tool("groups reset-offsets readers --topic any --to-earliest --create --execute");
     // The group's coordinator is killed. It also holds the only replica of one partition.
     let described: Value = serde_json::from_str(&cluster.tool("groups describe readers -o json").out).unwrap();
     let down = described["data"][0]["coordinator"].as_i64().unwrap();
@@ -55,7 +55,7 @@ fn a_reset_waits_until_its_partitions_have_a_leader() {
 
     // Another coordinator takes over.
     cluster.tool("groups reset-offsets readers --topic clicks:0 --to-earliest --execute --timeout 300s");
-    let reset = "groups reset-offsets readers --topic clicks --to-earliest --execute";
+    let reset = "groups reset-offsets readers --topic clicks --to-earliest --create --execute";
     let leaderless = cluster.try_tool(&format!("{reset} --timeout 2s"));
     assert_eq!(leaderless.code, 3, "{}{}", leaderless.out, leaderless.err);
     assert!(

@@ -235,7 +235,7 @@ fn partial_success_is_exit_code_4_and_a_failed_condition_is_5() {
         crate::support::harness::run_with_stdin(logbus(["produce", "two"]).args(at.split(' ')), "a\nb\n").code,
         0
     );
-    let moved = format!("groups reset-offsets readers --topic two --to-earliest --execute {at}");
+    let moved = format!("groups reset-offsets readers --topic two --to-earliest --create --execute {at}");
     assert_eq!(run(&moved).code, 0);
     assert_failures(vec![
         (format!("topics skew two --max 0.5 {at}"), 5, "a partition of two has 1.0 times the mean".to_owned()),

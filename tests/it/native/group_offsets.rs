@@ -137,14 +137,14 @@ fn a_mistyped_group_or_topic_changes_nothing() {
     done(&broker, "groups reset-offsets billing --topic orders --to-offset 5 --create --execute");
 
     for (words, message) in [
-        ("reset-offsets biling --topic orders --to-earliest --execute", "did you mean billing?"),
+        ("reset-offsets biling --topic orders --to-earliest --execute", "did you mean group billing?"),
         ("reset-offsets biling --all-topics --to-earliest --execute", "group biling does not exist"),
         ("reset-offsets biling --to-earliest", "group biling does not exist"),
         ("reset-offsets team-* --topic orders --to-earliest --execute", "group team-* does not exist"),
         ("reset-offsets new --all-topics --to-earliest --create --execute", "has no committed offsets"),
         ("clone billing copy --topic orders --topic ordres --execute", "to copy for topic ordres"),
         ("clone billing copy --topic orders:0,9 --execute", "to copy for orders-9"),
-        ("declare biling --service", "did you mean billing?"),
+        ("declare biling --service", "but billing does"),
     ] {
         let ran = run(&broker, &format!("groups {words}"));
         assert!(ran.code == 1 && ran.err.contains(message), "{words}\n{}{}", ran.out, ran.err);

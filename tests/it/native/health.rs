@@ -38,7 +38,7 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     let fine = healthy.out.lines().any(|line| line.starts_with("ok") && line.contains("under-replicated partitions"));
     assert!(fine, "{}", healthy.out);
 
-    run(&broker, "groups reset-offsets billing --topic orders --to-earliest --execute");
+    run(&broker, "groups reset-offsets billing --topic orders --to-earliest --create --execute");
     let inactive = run(&broker, "health --sample 200ms --disk 100");
     assert!(inactive.code == 0 && inactive.out.contains("1 group inactive"), "{}", inactive.out);
     let warned = run(&broker, "health --sample 200ms --disk 100 --lag-warn 1000 -o json");
@@ -87,7 +87,7 @@ fn wait_returns_when_the_condition_holds_or_explains_the_timeout() {
     assert!(waited.code == 0 && waited.out.starts_with("topic-ready after "), "{}{}", waited.out, waited.err);
 
     assert_eq!(run_with_stdin(&mut logbus(["produce", "late", "-b", &broker.bootstrap()]), "a\nb\nc\n").code, 0);
-    run(&broker, "groups reset-offsets g --topic late --to-earliest --execute");
+    run(&broker, "groups reset-offsets g --topic late --to-earliest --create --execute");
     assert_eq!(run(&broker, "wait --until lag-below=2 g --timeout 5s --interval 50ms").code, 5);
     for condition in ["lag-below=3 g", "group-empty g", "brokers=1", "no-moves", "in-sync late", "topic-gone other"] {
         let ran = run(&broker, &format!("wait --until {condition} --quiet"));
@@ -102,7 +102,7 @@ fn a_lost_broker_is_a_failure_until_it_is_back() {
     cluster.tool("topics create lone --assignment 3");
     cluster.tool("wait --until in-sync");
     for topic in ["clicks", "lone"] {
-        cluster.tool(&format!("groups reset-offsets g --topic {topic} --to-earliest --execute"));
+        cluster.tool(&format!("groups reset-offsets g --topic {topic} --to-earliest --create --execute"));
     }
     cluster.run_ok("kill 3");
     assert_eq!(cluster.try_tool("wait --until recovered=3 --timeout 6s --interval 100ms").code, 5);
@@ -203,7 +203,7 @@ fn cluster_only_fetches_neither_offsets_nor_connectors() {
     let count = rewrite_responses::<OffsetFetchRequest>(move |_| _ = counter.fetch_add(1, Ordering::Relaxed));
     let (_broker, bootstrap) = proxied_broker(&[], vec![count]);
     run_at(&bootstrap, "topics create orders");
-    assert_eq!(run_at(&bootstrap, "groups reset-offsets billing --topic orders --to-earliest --execute").code, 0);
+    assert_eq!(run_at(&bootstrap, "groups reset-offsets billing --topic orders --to-earliest --create --execute").code, 0);
     fetches.store(0, Ordering::Relaxed);
 
     // The broker's port speaks no HTTP, so a request for the connectors would fail.
@@ -236,7 +236,7 @@ fn strict_health_fails_for_the_lag_of_a_stopped_group() {
     let lines = "x\n".repeat(1_500);
     assert_eq!(run_with_stdin(&mut logbus(["produce", "orders", "-b", &broker.bootstrap()]), &lines).code, 0);
 
-    run(&broker, "groups reset-offsets billing --topic orders --to-earliest --execute");
+    run(&broker, "groups reset-offsets billing --topic orders --to-earliest --create --execute");
     for sample in ["0", "200ms"] {
         let failed = run(&broker, &format!("health --strict --sample {sample} --disk 100 -o name"));
         assert_eq!((failed.code, failed.out.as_str()), (5, "consumer lag\n"));

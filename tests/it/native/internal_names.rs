@@ -9,7 +9,7 @@ fn they_appear_in_no_listing_report_or_export() {
     cluster.tool("groups declare dev-* --ignore");
     cluster.tool("bench produce orders -n 10");
     for group in ["billing", "logbus-standby"] {
-        cluster.tool(&format!("groups reset-offsets {group} --topic orders --to-earliest --execute"));
+        cluster.tool(&format!("groups reset-offsets {group} --topic orders --to-earliest --create --execute"));
     }
 
     for command in ["topics list", "groups list", "lag", "export", "report stale --older-than 1ms", "report capacity"] {

@@ -71,7 +71,7 @@ fn trimmed_records_are_reported_but_do_not_count_as_lag() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 1");
     produce_records(&broker, 0, 1_000);
-    done(&broker, "groups reset-offsets g --topic t --to-offset 10 --execute");
+    done(&broker, "groups reset-offsets g --topic t --to-offset 10 --create --execute");
     assert_eq!(lag(&broker)["lag"], 990);
     done(&broker, "topics trim t --all --yes");
 
@@ -116,7 +116,7 @@ fn a_partition_without_a_commit_counts_as_unread() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 2");
     produce_records(&broker, 1, 1_000);
-    done(&broker, "groups reset-offsets g --topic t:0 --to-latest --execute");
+    done(&broker, "groups reset-offsets g --topic t:0 --to-latest --create --execute");
     let reported = lag(&broker);
     assert_eq!((&reported["lag"], &reported["partitions"][1]["condition"]), (&1_000.into(), &"idle".into()));
     assert!(done(&broker, "lag g --sample 0").contains("no offset committed (t-1)"));
@@ -179,9 +179,9 @@ fn lag_of_a_topic_lists_the_groups_that_read_it() {
     let broker = Broker::start();
     for (group, topic) in [("g", "t"), ("h", "u")] {
         done(&broker, &format!("topics create {topic} -p 1"));
-        done(&broker, &format!("groups reset-offsets {group} --topic {topic} --to-earliest --execute"));
+        done(&broker, &format!("groups reset-offsets {group} --topic {topic} --to-earliest --create --execute"));
     }
-    done(&broker, "groups reset-offsets h --topic t --to-earliest --execute");
+    done(&broker, "groups reset-offsets h --topic t --to-earliest --create --execute");
     let rows = |topic: &str| done(&broker, &format!("lag --topic {topic} -o csv --columns group,topic --no-headers"));
     assert_eq!([rows("t"), rows("u")], ["g,t\nh,t\n", "h,u\n"]);
     assert_eq!(run(&broker, "lag --topic missing").code, run(&broker, "topics describe missing").code);
@@ -192,7 +192,7 @@ fn health_and_wait_agree_on_time_limits_services_jobs_and_ignored_groups() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 1");
     produce_records(&broker, 0, 10);
-    done(&broker, "groups reset-offsets g --topic t --to-earliest --execute");
+    done(&broker, "groups reset-offsets g --topic t --to-earliest --create --execute");
     let file = tempfile::NamedTempFile::new().unwrap();
     let outcome = |properties: &str| {
         std::fs::write(file.path(), properties).unwrap();
@@ -219,7 +219,7 @@ fn health_and_wait_agree_on_time_limits_services_jobs_and_ignored_groups() {
     assert!(absent.code == 0 && absent.out.contains("WARN  ghost is declared a service"), "{}", absent.out);
     let ignored = outcome("logbus.lag.max.time=g=1ms\nlogbus.groups.ignore=g*");
     assert!(ignored.code == 0 && ignored.out.contains("1 group ignored"), "{}", ignored.out);
-    done(&broker, "groups reset-offsets g2 --topic t --to-latest --execute");
+    done(&broker, "groups reset-offsets g2 --topic t --to-latest --create --execute");
     done(&broker, "groups delete-offsets g --topic t --execute");
     let bare = outcome("logbus.groups.services=g*");
     assert!(bare.out.contains("WARN  g is declared a service"), "{}", bare.out);

@@ -45,7 +45,7 @@ fn the_tools_work_on_a_newer_cluster() {
         ("topics list", "clicks"),
         ("topics describe clicks", "clicks"),
         ("groups describe billing", "clicks"),
-        ("groups reset-offsets billing --topic clicks --to-earliest --execute", "replay"),
+        ("groups reset-offsets billing --topic clicks --to-earliest --create --execute", "replay"),
         ("brokers list", "127.0.0.1"),
         ("brokers api-versions", "250"),
         ("quorum describe", "leader"),

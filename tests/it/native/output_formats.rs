@@ -154,7 +154,7 @@ fn every_command_that_lists_or_describes_supports_every_format() {
     let broker = Broker::with(&[authorizer, "super.users=User:ANONYMOUS"]);
     done(&broker, "topics create clicks");
     done(&broker, "quotas set --user alice producer_byte_rate=1MiB");
-    done(&broker, "groups reset-offsets readers --topic clicks --to-earliest --execute");
+    done(&broker, "groups reset-offsets readers --topic clicks --to-earliest --create --execute");
     let perf =
         "kafka-producer-perf-test --topic clicks --num-records 1 --record-size 1 --throughput -1 --transactional-id x";
     let sent =
@@ -201,7 +201,7 @@ fn every_command_that_lists_or_describes_supports_every_format() {
 fn progress_is_shown_on_a_terminal_but_not_in_a_pipe() {
     let broker = Broker::start();
     let at = broker.bootstrap();
-    for words in ["topics create orders -p 1", "groups reset-offsets g --topic orders --to-latest --execute"] {
+    for words in ["topics create orders -p 1", "groups reset-offsets g --topic orders --to-latest --create --execute"] {
         assert_eq!(command_result(logbus(words.split(' ')).args(["-b", &at]).output().unwrap()).code, 0, "{words}");
     }
     for (words, progress) in

@@ -16,7 +16,7 @@ impl Site {
         site.done("topics create team-a team-b other -p 1");
         for name in ["team-a", "team-b", "other"] {
             site.done(&format!("produce {name} --value {name}"));
-            site.done(&format!("groups reset-offsets {name} --topic {name} --to-earliest --execute"));
+            site.done(&format!("groups reset-offsets {name} --topic {name} --to-earliest --create --execute"));
         }
         site
     }
@@ -171,7 +171,7 @@ fn a_recognized_mistake_is_refused_before_it_does_harm() {
         assert!(result.code != 0 && result.err.contains(hint), "{line}: {result:?}");
     }
 
-    site.done("groups reset-offsets why? --topic other --to-latest --execute");
+    site.done("groups reset-offsets why? --topic other --to-latest --create --execute");
     assert_eq!(site.done("consume other --from-beginning --until end"), "other\n");
     assert_eq!(site.done("groups reset-offsets other --to-current --export"), "other,0,0\n");
 }

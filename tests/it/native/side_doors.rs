@@ -112,7 +112,7 @@ fn every_change_passes_the_runner() {
     done(home, &format!("profiles create locked -b {servers} {services} --read-only"));
     done(home, "topics create clicks -p 6 -C open");
     assert_eq!(run_with_stdin(&mut logbus(["produce", "clicks", "-b", &servers]), "a\n").code, 0);
-    done(home, "groups reset-offsets readers --topic clicks --to-latest --execute -C open");
+    done(home, "groups reset-offsets readers --topic clicks --to-latest --create --execute -C open");
     done(home, &format!("schemas register s -f {}/s.avsc -C open", home.display()));
     write_export(home, &done(home, "schemas export -C open"));
     let (config, id) = (home.join("controller.properties"), done(home, "cluster id -C open"));

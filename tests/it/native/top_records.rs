@@ -140,7 +140,7 @@ fn skips_only_the_blocking_record_and_only_while_the_group_is_at_it() {
     run("topics create orders -p 2");
     produce(&broker, &["-p", "0"], "done\n{\"id\":1.10}\nnext\nlast\n");
     produce(&broker, &["-p", "1"], "done\n");
-    run("groups reset-offsets billing --topic orders --to-offset 1 --execute");
+    run("groups reset-offsets billing --topic orders --to-offset 1 --create --execute");
 
     let Some(top) = Terminal::of("skipping in top", &command("top -s groups")) else { return };
     top.wait_for_text("▸billing");

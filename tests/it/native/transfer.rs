@@ -134,7 +134,7 @@ impl Side {
     }
 
     fn commit(&self, group: &str, topic: &str, offset: i64) {
-        self.done(&format!("groups reset-offsets {group} --topic {topic}:0 --to-offset {offset} --execute"));
+        self.done(&format!("groups reset-offsets {group} --topic {topic}:0 --to-offset {offset} --create --execute"));
     }
 
     /// Commits as a consumer that uses `assign()` does.

@@ -20,7 +20,7 @@ impl CompletionEnv {
         }
         for line in [
             "topics create clicks click-rates orders",
-            "groups reset-offsets billing --topic orders --to-earliest --execute",
+            "groups reset-offsets billing --topic orders --to-earliest --create --execute",
             "profiles create production -b 127.0.0.1:1",
         ] {
             let made = fixture.command("logbus", &line.split(' ').collect::<Vec<_>>()).output().unwrap();

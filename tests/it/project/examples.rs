@@ -161,7 +161,7 @@ const SETUP: &[&str] = &[
     "logbus consume orders -g billing --from-beginning -n 5",
     "logbus consume clicks -g billing --from-beginning -n 5",
     "logbus consume orders -g old-billing --from-beginning -n 5",
-    "logbus groups reset-offsets billing --topic orders --to-earliest --execute",
+    "logbus groups reset-offsets billing --topic orders --to-earliest --create --execute",
     "mv logbus-undo-reset-billing-*.json logbus-undo-reset-billing-1790000000000.json",
 ];
 

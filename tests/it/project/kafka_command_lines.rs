@@ -242,7 +242,7 @@ fn run_native_commands(tools: &Tools) {
     // 10 and 11, while the group has a member
     let active = tools.json("logbus groups describe click-analytics");
     assert!(active.to_string().contains("\"Stable\""), "{active}");
-    let reset = "logbus groups reset-offsets click-analytics --topic clicks --to-earliest --execute";
+    let reset = "logbus groups reset-offsets click-analytics --topic clicks --to-earliest --create --execute";
     let blocked = tools.run(reset);
     assert_eq!(blocked.code, 1);
     assert!(blocked.err.contains("group click-analytics has 1 active member"), "{}", blocked.err);
@@ -258,7 +258,7 @@ fn run_native_commands(tools: &Tools) {
     let lag = |tools: &Tools| tools.json("logbus lag click-analytics --sample 0")[0]["lag"].clone();
     assert_eq!(lag(tools), all);
     // 12
-    tools.run_ok("logbus groups reset-offsets click-analytics --topic clicks --to-latest --execute");
+    tools.run_ok("logbus groups reset-offsets click-analytics --topic clicks --to-latest --create --execute");
     assert_eq!(lag(tools), 0);
     tools.run_ok(
         "logbus groups reset-offsets click-analytics --topic clicks --to-datetime 2024-01-01T00:00:00.000 --execute",

@@ -38,8 +38,8 @@ fn curl_walkthrough_runs_as_documented() {
     let records = format!("{}{}", record("-2h").repeat(10), record("-1m").repeat(5));
     let sent = ask("POST", &format!("{at}/topics/orders/records"), &records);
     assert_eq!((sent.status, sent.body.lines().count()), (200, 15), "{}", sent.body);
-    cluster.tool("groups reset-offsets billing --topic orders --to-offset 2 --execute");
-    cluster.tool("groups reset-offsets audit --topic orders --to-offset 14 --execute");
+    cluster.tool("groups reset-offsets billing --topic orders --to-offset 2 --create --execute");
+    cluster.tool("groups reset-offsets audit --topic orders --to-offset 14 --create --execute");
 
     // Relax the health limits, whose defaults assume an otherwise idle machine.
     let script = script("## Common on-call tasks with curl").replace("localhost:8082", &admin);

@@ -173,7 +173,7 @@ fn three_brokers_recover_from_each_incident_in_turn() {
     let operator = Operator::new(cluster.bootstrap());
     operator.logbus("topics create clicks -p 6 -r 3");
     operator.produce("clicks", &lines(1_200));
-    operator.logbus("groups reset-offsets billing --topic clicks --to-latest --execute");
+    operator.logbus("groups reset-offsets billing --topic clicks --to-latest --create --execute");
     operator.logbus("wait --until in-sync");
     operator.assert_no_changes_except("billing", "clicks", &[]);
 
@@ -205,7 +205,7 @@ fn consumer_lag(operator: &Operator) {
 
 /// Offsets below the log start offset, and then a rewind of a group that has a member.
 fn offset_reset(operator: &Operator) {
-    operator.logbus("groups reset-offsets billing --topic clicks --to-earliest --execute");
+    operator.logbus("groups reset-offsets billing --topic clicks --to-earliest --create --execute");
     operator.logbus("topics trim clicks --offset 100 --yes");
     let lost = operator.offsets("billing");
     assert!(lost.values().all(|[committed, start, _]| (*committed, *start) == (0, 100)), "{lost:?}");
@@ -445,7 +445,7 @@ fn healthy_apache_kafka_is_left_unchanged_and_open_transactions_are_aborted() {
     operator.logbus("topics create payments");
     operator.logbus("topics create orders");
     operator.produce("payments", &lines(10));
-    operator.logbus("groups reset-offsets billing --topic payments --to-latest --execute");
+    operator.logbus("groups reset-offsets billing --topic payments --to-latest --create --execute");
     operator.expect("broker-restart", &["1"], 5, "unresolved");
     operator.assert_no_changes_except("billing", "payments", &["broker-restart"]);
 

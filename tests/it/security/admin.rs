@@ -77,7 +77,7 @@ fn secured_cluster() -> (LocalCluster, Vec<String>) {
         let lines: String = (0..60).map(|n| format!("k{n}:v{n}\n")).collect();
         let sent = run_with_stdin(&mut logbus(["produce", topic, "-k", ":", "-b", cluster.bootstrap()]), &lines);
         assert_eq!(sent.code, 0, "{}", sent.err);
-        cluster.tool(&format!("groups reset-offsets {topic} --topic {topic} --to-earliest --execute"));
+        cluster.tool(&format!("groups reset-offsets {topic} --topic {topic} --to-earliest --create --execute"));
     }
     cluster.run_ok("stop");
     for id in 1..=3 {

@@ -22,7 +22,7 @@ fn with_an_authorizer_unauthenticated_requests_are_anonymous_under_the_acls() {
     for topic in ["public", "private"] {
         as_admin(&format!("topics create {topic}"), "");
         as_admin(&format!("produce {topic}"), "record");
-        as_admin(&format!("groups reset-offsets {topic}-group --topic {topic} --to-earliest --execute"), "");
+        as_admin(&format!("groups reset-offsets {topic}-group --topic {topic} --to-earliest --create --execute"), "");
     }
     as_admin("acls add --topic public --allow User:ANONYMOUS --operation read", "");
     let authority = format!("127.0.0.1:{}", broker.admin);

@@ -293,7 +293,7 @@ fn a_coordinator_with_a_corrupt_log_hands_its_groups_over() {
     let cluster = NodeCluster::start(3, "offsets.topic.num.partitions=1\noffsets.topic.replication.factor=3");
     cluster.tool("topics create orders --assignment 0");
     (0..3).for_each(|_| cluster.produce(0, "orders", b"x"));
-    cluster.tool("groups reset-offsets billing --topic orders --to-offset 2 --execute");
+    cluster.tool("groups reset-offsets billing --topic orders --to-offset 2 --create --execute");
     cluster.wait_for_isr("__consumer_offsets", &[0, 1, 2]);
     let find = FindCoordinatorRequest { coordinator_keys: vec!["billing".to_owned()], ..Default::default() };
     let leader = cluster.client(0).send(&find).coordinators[0].node_id;

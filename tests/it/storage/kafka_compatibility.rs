@@ -102,7 +102,7 @@ fn apache_kafka_node_can_switch_to_logbus_and_back() {
     };
     TestClient::connect(&bootstrap).create("orders", 1, &["retention.ms=100000000"]);
     write("Apache Kafka");
-    tool("groups reset-offsets billing --topic orders --to-latest --execute");
+    tool("groups reset-offsets billing --topic orders --to-latest --create --execute");
 
     kafka.kill_and_start_again_after(|_| {
         let mut broker =

@@ -269,7 +269,7 @@ class Fleet:
     def moved(self):
         self._tool("topics", "create", "old", "--assignment", "1")
         self._tool("produce", "old", text="x\n" * 10)
-        self._tool("groups", "reset-offsets", "moved", "--topic", "old", "--to-earliest", "--execute")
+        self._tool("groups", "reset-offsets", "moved", "--topic", "old", "--to-earliest", "--create", "--execute")
         self._service(self._application("moved"))
         assert self._verdict("moved", "old") == ("unsubscribed", [])
 

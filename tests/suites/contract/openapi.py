@@ -29,7 +29,7 @@ def fill(broker: StandaloneBroker) -> None:
 
     logbus("topics create orders -p 3")
     logbus("produce orders", stdin="".join(f"{number}\n" for number in range(1, 501)))
-    logbus("groups reset-offsets billing --topic orders --to-earliest --execute")
+    logbus("groups reset-offsets billing --topic orders --to-earliest --create --execute")
 
 
 def main() -> int:

@@ -145,7 +145,7 @@ def check_route(laptop: Laptop, name: str, route: list[str], server: str, start:
     laptop.logbus("produce", name, *route, stdin="first\n")
     top = json.loads(laptop.once_ready("top", "--once", "-o", "json", *route))["data"]
     assert name in json.dumps(top["topics"]) and len(top["brokers"]) == len(cluster.nodes), top
-    laptop.logbus("groups", "reset-offsets", name, "--topic", name, "--to-latest", "--execute", *route)
+    laptop.logbus("groups", "reset-offsets", name, "--topic", name, "--to-latest", "--create", "--execute", *route)
     described = cluster.tool("kafka-consumer-groups", "--describe", "--group", name).stdout
     assert sorted(line.split()[3] for line in described.splitlines() if line.startswith(name)) == ["0", "0", "1"]
 

@@ -184,11 +184,16 @@ impl DeclareGroups {
             return Ok(());
         }
 
-        let Some(nearest) = super::nearest_group(cluster, name).await.filter(|nearest| nearest != name) else {
-            return Ok(());
-        };
-        let error = ActionError::failed(format!("group {name} does not exist")).with_code(ErrorCode::GroupIdNotFound);
-        Err(error.with_hint(format!("did you mean {nearest}? To declare a group before its first run, add --force")))
+        // A group that is not listed cannot be what was meant.
+        let known = groups::list(cluster, &[], &[]).await.unwrap_or_default().best_effort();
+        match logbus_config::table::nearest_of(name, known.iter().map(|listed| listed.group.as_str())) {
+            Some(nearest) if nearest != name => {
+                let error = ActionError::failed(format!("group {name} does not exist, but {nearest} does"));
+                let hint = "to declare a group before its first run, add --force";
+                Err(error.with_code(ErrorCode::GroupIdNotFound).with_hint(hint))
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn matching_groups(&self, cluster: &Cluster) -> Result<(Vec<String>, bool)> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use super::{OffsetChange, OffsetChanges, check_group_name, check_same_origin, hidden_offsets, nearest_group, offsets_hint, with_topics};
+use super::{OffsetChange, OffsetChanges, check_group_name, check_same_origin, hidden_offsets, offsets_hint, with_topics};
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo, list};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topics};
 use logbus_grants::Resource;
@@ -65,13 +65,10 @@ impl ResetOffsets {
     }
 
     /// Fails if the group does not exist, or if there is nothing to reset.
-    async fn check_group(&self, cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
+    fn check_group(&self, plan: &ResetPlan) -> Result<()> {
         let group = &self.group;
         if plan.is_for_new_group() && !self.creates {
-            let hint = match nearest_group(cluster, group).await {
-                Some(name) => format!("did you mean {name}? To create a new group, add --create"),
-                None => "`logbus groups list` shows the groups; to create a new one, add --create".to_owned(),
-            };
+            let hint = "check the name with `logbus groups list`; to create a new group, add --create";
             let error = ActionError::failed(format!("group {group} does not exist"));
             return Err(error.with_code(ErrorCode::GroupIdNotFound).with_hint(hint));
         }
@@ -229,7 +226,7 @@ impl Action for ResetOffsets {
         let group = &self.group;
         check_group_name(cluster, group).await?;
         let PlanWithLogs { plan, logs } = self.plan_offsets(cluster).await?;
-        self.check_group(cluster, &plan).await?;
+        self.check_group(&plan)?;
         self.check_expected_offset(&plan)?;
         self.check_origin(cluster, &plan).await?;
 

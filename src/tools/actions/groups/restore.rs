@@ -111,15 +111,16 @@ impl Action for RestoreOffsets {
                 format!("`logbus undo` lists the changes to this cluster; `{apply}` applies those offsets anyway"),
             ));
         }
-        if !self.is_forced {
-            check_same_origin(&recreated)?;
-        }
 
         let is_undone = is_last && undo_file::was_undone_since(&saved, &origin);
         if is_undone {
             saved.offsets.clear();
         }
         let mut changes = OffsetChanges::read(cluster, &saved.group, saved::diff(cluster, &saved).await?).await;
+        if !self.is_forced {
+            check_same_origin(&recreated)?;
+        }
+
         changes.is_forced = self.is_forced;
         changes.warnings.extend(recreated.iter().map(|text| format!("{text}, so the group may skip records")).map(Warning::effect));
         if let Some(file) = file.as_deref().filter(|_| !is_foreign && !is_undone) {

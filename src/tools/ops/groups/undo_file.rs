@@ -29,6 +29,15 @@ pub fn was_undone_since(reset: &SavedOffsets, origin: &Origin) -> bool {
     })
 }
 
+/// Returns whether a reset or an undo of the group from this host explains a commit at this time.
+pub fn explains_commit(group: &str, commit_ms: i64) -> bool {
+    const MAX_DISTANCE_MS: u64 = 5_000;
+
+    let newest = [file_label(group), format!("undone-{group}")].map(|label| undo::files(&label).into_iter().next());
+    let mut saved = newest.into_iter().flatten().filter_map(|file| read(&file).ok());
+    saved.any(|saved| saved.group == group && saved.taken_ms.abs_diff(commit_ms) <= MAX_DISTANCE_MS)
+}
+
 /// Returns the undo file of the last reset of this group and cluster that was made on this host.
 ///
 /// # Errors

@@ -29,7 +29,7 @@ fn every_change_is_audited_without_secrets_or_records() {
 
     let record = json!({"value": {"type": "JSON", "data": {"name": "confidential"}}});
     let password = json!({"password": "confidential"}).to_string();
-    let reset = json!({"topic": "orders", "to_latest": true, "validate_only": false});
+    let reset = json!({"topic": "orders", "to_latest": true, "create": true, "validate_only": false});
     let reset_offsets = || admin.post(&path("consumer-groups/billing/offsets:reset"), &reset);
     let produced = admin.post(&path("topics/orders/records"), &record);
     let user = admin.send("PUT", &path("users/ann/credentials/SCRAM-SHA-256"), &password);

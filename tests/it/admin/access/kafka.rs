@@ -29,7 +29,7 @@ fn acls_decide_and_each_cluster_judges_the_credentials_itself() {
     for command in [
         "topics create orders",
         "topics create payroll",
-        "groups reset-offsets audit --topic payroll --to-earliest --execute",
+        "groups reset-offsets audit --topic payroll --to-earliest --create --execute",
         "acls add --allow User:alice --operation describe --topic orders",
     ] {
         let done = prod.run_as(ADMIN, command, "");
@@ -256,7 +256,7 @@ fn a_group_that_is_listed_but_denied_makes_the_view_partial_until_its_acl_is_bac
     let node = SecuredNode::start(&[], &[]);
     let run = |command: &str| assert_eq!(node.run_as(ADMIN, command, "").code, 0, "{command}");
     run("topics create t");
-    run("groups reset-offsets g --topic t --to-earliest --execute");
+    run("groups reset-offsets g --topic t --to-earliest --create --execute");
     for resource in ["--cluster", "--topic *", "--group *"] {
         run(&format!("acls add --allow User:alice --operation all {resource}"));
     }

@@ -96,6 +96,7 @@ fn a_brokers_daemon_has_sessions_under_the_users_own_acls() {
     let port = crate::support::harness::free_port();
     let node = SecuredNode::start(&[&format!("logbus.admin.listener=SASL_PLAINTEXT://127.0.0.1:{port}")], &[]);
     assert_eq!(node.run_as(ADMIN, "topics create orders", "").code, 0);
+    assert_eq!(node.run_as(ADMIN, "produce orders", "record").code, 0);
     assert!(wait_until(|| std::net::TcpStream::connect(("127.0.0.1", port)).is_ok()));
     let console = Client { authority: format!("127.0.0.1:{port}"), headers: CONSOLE.to_owned() };
     assert_eq!(console.get("/api/session").json()["methods"], json!(["password", "token"]));
@@ -105,15 +106,15 @@ fn a_brokers_daemon_has_sessions_under_the_users_own_acls() {
     let topics = "/v3/clusters/5L6g3nShT-eMCtK--X86sw/topics";
     assert_eq!([&admin, &alice].map(|user| user.get(topics).body.contains("orders")), [true, false]);
 
-    let reset = json!({"topic": "orders", "to_latest": true, "validate_only": false});
+    let reset = json!({"topic": "orders", "to_latest": true, "create": true, "validate_only": false});
     let path = "/v3/clusters/5L6g3nShT-eMCtK--X86sw/consumer-groups/a%20b/offsets:reset";
     assert!(wait_until(|| admin.post(path, &reset).status == 200), "{}", admin.post(path, &reset).body);
     let fields = [("api", "OffsetCommit"), ("principal", "User:admin"), ("resource_name", "a b"), ("outcome", "done")];
     assert_eq!(node.wait_for_events(&fields)[0]["changes"]["details"], reset);
 
-    let action = json!({"type": "reset_offsets", "group": "billing", "topic": "orders", "to": "latest"});
+    let action = json!({"type": "reset_offsets", "group": "a b", "topic": "orders", "to": "earliest"});
     let preview = admin.post("/api/clusters/local/actions/preview", &action);
     let run = admin.post("/api/clusters/local/actions/run", &json!({"token": preview.json()["token"]}));
     assert_eq!(run.status, 200, "{}{}", preview.body, run.body);
-    assert_eq!(node.wait_for_events(&[("api", "OffsetCommit"), ("resource_name", "billing")]).len(), 1);
+    assert!(wait_until(|| node.wait_for_events(&fields).len() == 2));
 }

@@ -48,7 +48,7 @@ fn a_group_is_explained_in_the_words_of_the_command_but_without_its_records() {
     assert_eq!(get(&setup, "group/explanation?id=g").0, 404);
     setup.tool("topics create t");
     setup.tool_with_input("produce t", "hunter2\n");
-    setup.tool("groups reset-offsets g --topic t --to-earliest --execute");
+    setup.tool("groups reset-offsets g --topic t --to-earliest --create --execute");
     (0..4).for_each(|_| join_and_leave(&setup.broker));
 
     let (_, explained) = get(&setup, "group/explanation?id=g");

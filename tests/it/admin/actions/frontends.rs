@@ -211,11 +211,11 @@ fn top_deletes_only_the_topic_that_it_previewed() {
 #[test]
 fn a_reset_that_acls_deny_does_not_hide_the_undo_of_the_last_one() {
     let mut world = World::start();
-    world.recreate(&["groups reset-offsets g --topic t --to-offset 7 --execute"]);
+    world.recreate(&["groups reset-offsets g --topic t --to-offset 7 --create --execute"]);
     // With Read on the topic, the request gets as far as the group's coordinator.
     world.step("acls add --allow User:reader --operation read --topic t");
     let before = world.state();
-    assert_eq!(world.command("reader", "groups reset-offsets g --topic t --to-latest --execute").code, 1);
+    assert_eq!(world.command("reader", "groups reset-offsets g --topic t --to-latest --create --execute").code, 1);
     assert_eq!(world.state(), before);
     world.step("groups undo-reset g --execute");
     assert!(has_effect(&world, "g committed 3"));
@@ -224,24 +224,23 @@ fn a_reset_that_acls_deny_does_not_hide_the_undo_of_the_last_one() {
 #[test]
 fn a_preview_names_what_would_surprise_its_user() {
     let setup = Setup::start(&[]).with_orders();
-    setup.tool("groups reset-offsets billing --topic orders --to-offset 7 --execute");
+    setup.tool("groups reset-offsets billing --topic orders --to-offset 7 --create --execute");
     let console = &setup.console;
-    let typo = console.preview(&json!({"type": "reset_offsets", "group": "biling", "topic": "orders", "to": "latest"}));
-    assert_says(&typo, "warnings", "Group biling does not exist, so the reset creates it; did you mean billing?");
+    let typo = json!({"type": "reset_offsets", "group": "biling", "topic": "orders", "to": "latest"});
+    assert!(console.refusal(&typo, 404).contains("biling does not exist"));
     let delete = json!({"type": "delete_topic", "topic": "orders"});
     assert_says(&console.preview(&delete), "warnings", "read the records, and lose their offsets: billing.");
 
     let undo = console.apply(&json!({"type": "delete_group", "group": "billing"}))["undo"].clone();
     console.apply(&delete);
     setup.tool("topics create orders --partitions 2");
-    assert_says(&console.preview(&undo), "warnings", "The new offset is outside the log");
-    assert_says(&console.preview(&undo), "warnings", "Topic orders was recreated");
+    assert!(console.refusal(&undo, 409).contains("orders was recreated"));
 
     let empty = console.preview(&delete);
     setup.tool_with_input("produce orders", "record\n");
     console.assert_stale(&empty, "topic orders received records");
 
     let unread = console.preview(&delete);
-    setup.tool("groups reset-offsets late --topic orders --to-earliest --execute");
+    setup.tool("groups reset-offsets late --topic orders --to-earliest --create --execute");
     console.assert_stale(&unread, "group late has started to read");
 }

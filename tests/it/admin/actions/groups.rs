@@ -11,6 +11,12 @@ fn reset(group: &str, to: &str, value: Option<&str>) -> Value {
     json!({"type": "reset_offsets", "group": group, "topic": "orders", "partitions": [0], "to": to, "value": value})
 }
 
+/// Creates a group at the start of `orders-0`, which the console cannot.
+fn create(setup: &Setup, group: &str) {
+    let mut command = logbus("groups reset-offsets --topic orders:0 --to-earliest --create --execute -b".split(' '));
+    assert!(command.args([&setup.broker.bootstrap(), "--", group]).output().unwrap().status.success());
+}
+
 /// Returns a group's committed offset for `orders-0`, or `-`.
 fn committed(setup: &Setup, group: &str) -> Value {
     setup.console.preview(&reset(group, "earliest", None))["table"]["rows"][0][2].clone()
@@ -20,6 +26,7 @@ fn committed(setup: &Setup, group: &str) -> Value {
 fn resets_offsets_to_every_target_and_restores_them() {
     let setup = Setup::start(&[]).with_orders();
     let console = &setup.console;
+    create(&setup, HOSTILE);
     paste(&console.preview(&reset(HOSTILE, "offset", Some("4"))));
     for (to, value, expected) in [
         ("earliest", None, "0"),
@@ -44,6 +51,7 @@ fn resets_offsets_to_every_target_and_restores_them() {
 fn a_reset_commits_the_previewed_offsets_unless_the_group_moved() {
     let setup = Setup::start(&[]).with_orders();
     let console = &setup.console;
+    create(&setup, "g");
     let (first, second) = (console.preview(&reset("g", "latest", None)), console.preview(&reset("g", "latest", None)));
     setup.tool_with_input("produce orders --partition 0", "late\n");
     let mut undo = console.run(&first)["undo"].clone();
@@ -51,7 +59,7 @@ fn a_reset_commits_the_previewed_offsets_unless_the_group_moved() {
     console.assert_stale(&second, "the offsets of group g changed");
 
     console.apply(&undo);
-    assert_eq!(committed(&setup, "g"), "-");
+    assert_eq!(committed(&setup, "g"), "0");
     undo["group"] = json!("other");
     console.refusal(&undo, 404);
 }
@@ -60,6 +68,7 @@ fn a_reset_commits_the_previewed_offsets_unless_the_group_moved() {
 fn a_deleted_group_is_restored_by_its_undo() {
     let setup = Setup::start(&[]).with_orders();
     let console = &setup.console;
+    create(&setup, HOSTILE);
     console.apply(&reset(HOSTILE, "offset", Some("4")));
     let preview = console.preview(&json!({"type": "delete_group", "group": HOSTILE}));
     assert_says(&preview, "lines", "The undo restores its 1 committed offset");
@@ -77,7 +86,7 @@ fn deletes_the_offsets_of_one_topic_unless_the_group_reads_it() {
     let delete = |topic: &str| json!({"type": "delete_offsets", "group": "g", "topic": topic});
     assert!(console.refusal(&delete("orders"), 404).contains("group g"));
     setup.tool("topics create other");
-    setup.tool("groups reset-offsets g --topic other --to-earliest --execute");
+    setup.tool("groups reset-offsets g --topic other --to-earliest --create --execute");
     assert_says(&console.preview(&delete("orders")), "lines", "has no committed offsets for these partitions");
     console.apply(&reset("g", "offset", Some("3")));
     let stale = console.preview(&delete("orders"));
@@ -106,6 +115,7 @@ fn deletes_the_offsets_of_one_topic_unless_the_group_reads_it() {
 fn an_active_group_blocks_its_reset_and_its_deletion() {
     let setup = Setup::start(&["group.initial.rebalance.delay.ms=0"]).with_orders();
     let console = &setup.console;
+    create(&setup, "g");
     console.apply(&reset("g", "latest", None));
     let early = console.preview(&reset("g", "earliest", None));
     let mut command = logbus(["consume", "orders", "--group", "g", "-b", &setup.broker.bootstrap()]);

@@ -27,6 +27,7 @@ fn creates_a_topic_and_adds_partitions() {
 #[test]
 fn a_recreated_topic_is_left_alone() {
     let setup = Setup::start(&[]).with_orders();
+    setup.tool("groups reset-offsets g --topic orders --to-earliest --create --execute");
     let previews = [
         json!({"type": "delete_topic", "topic": "orders"}),
         json!({"type": "add_partitions", "topic": "orders", "partitions": 3}),

@@ -50,7 +50,7 @@ pub fn a_dead_broker_is_one_finding() -> Outcome {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create clicks -p 12 -r 3");
     cluster.tool("topics create lone --assignment 3");
-    cluster.tool("groups reset-offsets g --topic lone --to-earliest --execute");
+    cluster.tool("groups reset-offsets g --topic lone --to-earliest --create --execute");
     cluster.wait_until_in_sync();
     let frontends = Frontends::start(cluster.bootstrap());
     cluster.run_ok("kill 3");

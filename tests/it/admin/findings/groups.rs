@@ -87,7 +87,7 @@ pub fn a_stopped_service_stays_stopped_after_a_reset() -> Outcome {
     assert!(wait_until(|| frontends.run("groups describe g -o csv --columns committed --no-headers").out == "6\n"));
     drop(traffic);
     let compared = frontends.agree_on(&["warn group-stopped:g"]);
-    assert_eq!(frontends.run("groups reset-offsets g --topic g --to-offset 7 --execute").code, 0);
+    assert_eq!(frontends.run("groups reset-offsets g --topic g --to-offset 7 --create --execute").code, 0);
     for frontend in Frontend::SAMPLING.into_iter().chain(Frontend::POLLING) {
         assert_eq!(frontends.read(frontend), Some(["warn group-stopped:g".to_owned()].into()), "{frontend:?}");
     }
@@ -211,7 +211,7 @@ pub fn a_service_is_reset_to_an_earlier_offset() -> Outcome {
     consume_and_leave(&broker.bootstrap(), 8);
     frontends.agree_on(&["warn group-stopped:g"]);
 
-    frontends.tool("groups reset-offsets g --topic t --to-offset 2 --execute");
+    frontends.tool("groups reset-offsets g --topic t --to-offset 2 --create --execute");
     Some(frontends.agree_on(&["warn group-rewound:g", "warn group-stopped:g"]))
 }
 

@@ -92,7 +92,7 @@ pub fn the_offsets_topic_has_one_replica() -> Outcome {
     const ID: &str = "internal-topic-at-risk:__consumer_offsets";
     let cluster = LocalCluster::start(3, &["offsets.topic.replication.factor=1", "offsets.topic.num.partitions=3"]);
     cluster.tool("topics create t");
-    cluster.tool("groups reset-offsets g --topic t --to-earliest --execute");
+    cluster.tool("groups reset-offsets g --topic t --to-earliest --create --execute");
 
     let frontends = Frontends::start(cluster.bootstrap());
     let compared = frontends.agree_on(&[&format!("warn {ID}")]);

@@ -150,7 +150,7 @@ pub fn a_coordinator_reaches_a_flipped_bit() -> Outcome {
     let mut broker = filled(&["offsets.topic.num.partitions=1"]);
     let frontends = Frontends::start(&broker.bootstrap());
     for offset in [10, 15] {
-        frontends.tool(&format!("groups reset-offsets g --topic t --to-offset {offset} --execute"));
+        frontends.tool(&format!("groups reset-offsets g --topic t --to-offset {offset} --create --execute"));
     }
     broker.terminate();
     flip_bit(&broker.data().join("__consumer_offsets-0"));

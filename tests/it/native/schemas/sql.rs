@@ -100,7 +100,7 @@ fn a_failing_registry_fails_only_the_queries_that_need_it() {
     let (sql, filter) =
         (format!("sql -o name --schema-registry {url}"), "SELECT count(*) FROM orders WHERE value ->> 'id' > 9");
     sandbox.feed(0, "produce orders", "\0\0\0\0\x63unknown schema\n");
-    assert_eq!(sandbox.feed(0, &sql, filter).out, "20\n");
+    assert_eq!(sandbox.feed(4, &sql, filter).out, "20\n");
     status.store(502, Relaxed);
     for statement in [filter, "SELECT id FROM orders"] {
         let ran = sandbox.feed(3, &sql, statement);

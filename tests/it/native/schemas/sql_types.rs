@@ -391,7 +391,7 @@ fn an_insert_reports_a_time_that_it_cuts_to_milliseconds() {
     running.kill().unwrap();
     running.wait().unwrap();
     assert_eq!(written(), "1234\n");
-    assert!(wait_for_output(&err).contains("cut a time to milliseconds"));
+    assert!(wait_for_output(&err).contains("a time was cut to milliseconds"));
 }
 
 #[test]

@@ -11,7 +11,7 @@ pub(super) fn lagging_group() -> (Broker, Operator) {
     let operator = Operator::new(&broker.bootstrap());
     operator.logbus("topics create orders -p 1");
     operator.produce("orders", &lines(20));
-    operator.logbus("groups reset-offsets billing --topic orders --to-earliest --execute");
+    operator.logbus("groups reset-offsets billing --topic orders --to-earliest --create --execute");
     (broker, operator)
 }
 
@@ -51,7 +51,7 @@ fn values_and_names_are_passed_on_unchanged() {
     }
 
     let name = "--my 'own' $HOME\nhealthy: group";
-    let created = operator.expect("offset-reset", &["--topic", "orders", "--to-earliest", "--", name], 0, "fixed");
+    let created = operator.expect("offset-reset", &["--topic", "orders", "--to-earliest", "--create", "--", name], 0, "fixed");
     assert!(!created.out.contains("\nhealthy: "), "{}", created.out);
     let hook = "printf %s \"$GROUP\" >name";
     operator.expect(
@@ -75,10 +75,10 @@ fn the_scripting_example_runs_as_written() {
     let exists = || operator.logbus("topics list -o name").contains("orders");
     assert!(retire("1s").code != 0 && exists());
 
-    operator.logbus("groups reset-offsets billing --topic orders --to-latest --execute");
+    operator.logbus("groups reset-offsets billing --topic orders --to-latest --create --execute");
     operator.logbus("topics create unread");
     assert_eq!(operator.program("sh", &["-c", script, "retire-topic.sh", "unread", "billing"]).code, 5);
-    operator.logbus("groups reset-offsets audit --topic orders --to-earliest --execute");
+    operator.logbus("groups reset-offsets audit --topic orders --to-earliest --create --execute");
     let needed = retire("1m");
     assert!(needed.code == 5 && needed.err.contains("still needed by: audit") && exists(), "{}", needed.err);
 

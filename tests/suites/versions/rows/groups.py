@@ -79,7 +79,7 @@ def explain_group(c: Check) -> None:
 @row("groups reset-offsets", "groups undo-reset", access=Access.WRITE, situations=BOTH_USERS_UP_AND_DOWN, smoke=True)
 def reset_offsets_to_datetime(c: Check) -> None:
     group, expected = c.new_group([1, 2, 3]), c.world.flight_offsets_at(NOON)
-    reset = f"groups reset-offsets {group} --topic app-flights --to-datetime {NOON}"
+    reset = f"groups reset-offsets {group} --topic app-flights --to-datetime {NOON} --create"
     c.equal([move["new"] for move in c.json(reset, warns=True)["moves"]], expected)
     c.equal(c.oracle.committed(group, "app-flights"), [1, 2, 3], "offsets after the preview")
     c.run(f"{reset} --execute", warns=True)

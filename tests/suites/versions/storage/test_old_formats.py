@@ -103,7 +103,7 @@ class OldFormats(ClusterTest):
 
     def test_lag_has_an_age_only_for_records_with_timestamps(self) -> None:
         for topic in ("v0-none", "v1-gzip"):
-            self.run_logbus(f"groups reset-offsets {topic}-reader --topic {topic} --to-offset 1 --yes")
+            self.run_logbus(f"groups reset-offsets {topic}-reader --topic {topic} --to-offset 1 --create --yes")
         rows = {row["topic"]: row for row in self.data("lag v0-none-reader v1-gzip-reader")}
         self.assertEqual([rows["v0-none"]["lag"], rows["v1-gzip"]["lag"], rows["v0-none"]["lag_ms"]], [4, 4, None])
         written = int(self.read("v1-gzip")[1].split()[-1])
@@ -152,7 +152,7 @@ class OldFormats(ClusterTest):
                 self.assertTrue(kept[0])
 
     def test_share_and_streams_tools_delete_no_consumer_group(self) -> None:
-        self.run_logbus("groups reset-offsets bystander --topic mixed --to-earliest --yes")
+        self.run_logbus("groups reset-offsets bystander --topic mixed --to-earliest --create --yes")
         for tool, code in (("kafka-share-groups", 0), ("kafka-streams-groups", 1)):
             self.assertIn(
                 "UnsupportedVersionException", self.run_logbus(f"{tool} --delete --all-groups", code=code).stdout

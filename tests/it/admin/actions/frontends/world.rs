@@ -113,7 +113,7 @@ impl World {
         self.connect.add_sink("c", &[]);
         self.step("topics create t --assignment 0:1");
         self.step("produce t");
-        self.step("groups reset-offsets g --topic t --to-offset 3 --execute");
+        self.step("groups reset-offsets g --topic t --to-offset 3 --create --execute");
         setup.iter().for_each(|step| self.step(step));
     }
 
