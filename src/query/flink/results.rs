@@ -116,11 +116,14 @@ impl Row {
     }
 }
 
-/// Returns a decimal as an integer, unless it has a fraction. Java writes a zero with decimal places as `0E-18`.
+/// Returns a decimal as an integer, unless it has a fraction. The gateway writes 150 as `1.5E+2`.
 fn whole_number(decimal: &str) -> Option<i64> {
-    let (whole, fraction) = decimal.split_once('.').unwrap_or((decimal, ""));
-    let whole = if whole.starts_with("0E") { "0" } else { whole };
-    whole.parse().ok().filter(|_| fraction.bytes().all(|digit| digit == b'0'))
+    let (mantissa, exponent) = decimal.split_once('E').unwrap_or((decimal, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let fraction = fraction.trim_end_matches('0');
+
+    let zeros = exponent.parse::<u32>().ok()?.checked_sub(u32::try_from(fraction.len()).ok()?)?;
+    format!("{whole}{fraction}").parse::<i64>().ok()?.checked_mul(10_i64.checked_pow(zeros)?)
 }
 
 impl Column {
@@ -173,6 +176,12 @@ pub(crate) fn is_append_only(plan: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_decimal_without_a_fraction_is_an_integer() {
+        let decimals = ["0", "-7.000", "1.5E+2", "1E+1", "0.5", "1.25E+1", "1E-7", "1E+30"];
+        assert_eq!(decimals.map(whole_number), [Some(0), Some(-7), Some(150), Some(10), None, None, None, None]);
+    }
 
     #[test]
     fn values_keep_their_precision_and_their_bytes() {

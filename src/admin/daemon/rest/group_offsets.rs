@@ -57,6 +57,12 @@ pub(crate) struct ResetOffsetsRequest {
     /// Resets to the first record at or after this duration before now, such as `2h` or `P1DT2H`.
     #[serde(default)]
     by_duration: Option<String>,
+    /// Creates the group if it does not exist.
+    #[serde(default)]
+    create: bool,
+    /// Resets the offsets although a consumer that is not a member still seems to commit them.
+    #[serde(default)]
+    force: bool,
     /// If `true` (the default), only previews the changes. Set to `false` to reset the offsets.
     #[serde(default = "yes")]
     validate_only: bool,
@@ -206,6 +212,7 @@ pub(crate) async fn reset_offsets(
     config.set_timeout(ELECTION_TIMEOUT);
     runner.context.cluster = Cluster::new(config);
     let action = ResetOffsets::new(path.consumer_group_id.clone(), scope, to);
+    let action = ResetOffsets { creates: body.create, is_forced: body.force, ..action };
     let (report, reset) = runner.run(action, body.validate_only).await?;
     respond(&state, &cluster, (path, body.validate_only), (report, reset.changes), &reset.plan.moves).await
 }
@@ -228,7 +235,7 @@ pub(crate) async fn undo_reset(
     let Path(path) = path?;
     let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let source = OffsetsSource::LastUndoFile(path.consumer_group_id.clone());
-    let result = runner.run(RestoreOffsets { source, undo_file: None }, body.validate_only).await?;
+    let result = runner.run(RestoreOffsets { source, undo_file: None, is_forced: false }, body.validate_only).await?;
     respond(&state, &cluster, (path, body.validate_only), result, &[]).await
 }
 
