@@ -187,7 +187,7 @@ fn dead_letters_skipped_by_a_filter_remain_for_a_later_run() {
         assert_eq!(copied(" --header error=timeout -n 15"), 15);
         assert_eq!(copied(" --header error=timeout"), 25);
         assert_eq!(copied(" --header error=timeout"), 0);
-        assert_eq!(copied(" --since -1s --until -1h"), 0, "a time is a filter too");
+        assert_eq!(copied(" --since -2h --until -1h"), 0, "a time is a filter too");
         assert_eq!((copied(" -p 1,2") > 0, copied("") > 0, copied("")), (true, true, 0));
         assert_eq!(content(&broker, to).len(), expected, "{to}: each record exactly once");
     }

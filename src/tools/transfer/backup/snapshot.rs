@@ -122,6 +122,7 @@ impl Snapshot {
             let is_deleted = !hides_topics && matches_any(patterns, name) && !metadata.topics.contains_key(name);
             if is_deleted || topic.replaced.is_some() {
                 topic.progress.iter_mut().for_each(Progress::close);
+                topic.partitions.iter_mut().for_each(|partition| partition.deleted_in_source = true);
             }
         }
         described.iter().for_each(|topic| snapshot.add_topic(topic, started_ms, manifest));

@@ -97,8 +97,9 @@ fn a_restore_beside_the_original_leaves_its_groups_alone() {
     drop(consumer);
     source.recreate("t", 1);
     source.done("backup create b --topic t");
-    let plan = source.json("backup restore b --topic t-replaced-1 --rename t-replaced-1=t");
-    assert_eq!(plan["groups"][0]["group"], "idle");
+    // The killed consumer is a member until its session ends, which decides the exit code.
+    let plan = source.run("backup restore b --topic t-replaced-1 --rename t-replaced-1=t -o json", "");
+    assert!(plan.out.contains(r#""group": "idle""#), "{plan:?}");
 }
 
 #[test]

@@ -52,21 +52,22 @@ fn a_restore_of_which_nothing_would_remain_is_refused_with_a_command_that_keeps_
 #[test]
 fn a_restore_is_refused_for_each_topic_that_loses_all_or_more_than_its_source() {
     let (source, destination) = sides([NO_RETENTION_CHECKS, NO_RETENTION_CHECKS]);
-    source.done("topics create old idle mixed short -c retention.ms=7d");
+    source.done("topics create old idle gone mixed short -c retention.ms=7d");
     source.done("topics create large -c retention.bytes=1");
-    ["old", "idle"].iter().for_each(|topic| produce_aged(&source, topic, &[20]));
+    ["old", "idle", "gone"].iter().for_each(|topic| produce_aged(&source, topic, &[20]));
     produce_aged(&source, "mixed", &[20, 15, 1]);
     produce_aged(&source, "short", &[5, 1]);
     produce_aged(&source, "large", &[20, 2, 1]);
     source.done("backup create b");
     source.done("topics trim idle --all --execute");
+    source.done("topics delete gone --execute");
     source.done("backup create b");
     destination.done("topics create mixed -c retention.ms=16d");
     destination.done("topics create short -c retention.ms=3d");
 
     let refused = destination.expect(1, "backup restore b --execute", "topic old may at once delete 1 record");
     let is_named = |topic| refused.err.contains(&format!("topic {topic} may"));
-    assert_eq!(["short", "idle", "mixed", "large"].map(is_named), [true, false, false, false], "{refused:?}");
+    assert_eq!(["short", "idle", "gone", "mixed", "large"].map(is_named), [true, false, false, false, false], "{refused:?}");
     assert_eq!(destination.done("topics list -o name"), "mixed\nshort\n");
 
     let line = "backup restore b --exclude old,short";
@@ -75,7 +76,7 @@ fn a_restore_is_refused_for_each_topic_that_loses_all_or_more_than_its_source() 
 
     let restored = destination.json(&format!("{line} --execute"));
     let expired = Vec::from_iter(restored["topics"].as_array().unwrap().iter().map(|topic| &topic["expired"]));
-    assert_eq!(expired, [1, 2, 1]);
+    assert_eq!(expired, [1, 1, 2, 1]);
     assert_eq!(destination.values("mixed", 0), ["20d", "15d", "1d"]);
 }
 

@@ -60,7 +60,7 @@ fn format_17_keeps_a_replaced_topic_a_shortfall_and_the_cluster_of_a_redrive() {
     let archive = repository().join("tests/data/fixtures/transfers/backup-format-17.tar.gz");
     let mut tar = Command::new("tar");
     assert!(tar.arg("-C").arg(side.path("")).arg("-xzf").arg(archive).status().unwrap().success());
-    side.expect(4, "backup restore work/backup --execute", "cannot read the schemas");
+    side.expect(4, "backup restore work/backup --config retention.ms=-1 --execute", "cannot read the schemas");
     assert_eq!(["t-replaced-1", "t"].map(|topic| side.values(topic, 0)), [values(0..2), values(2..3)]);
 
     let state = r#"{"kind":"logbus-copy","from":"t","id":"","next":{"0":0},"ends":[],"redrives_to":"staging"}"#;

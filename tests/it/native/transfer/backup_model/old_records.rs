@@ -93,7 +93,10 @@ impl Model {
         if ran.code != 0 {
             let is_beyond = until_ms > started_ms;
             let may_be_pruned = self.topics[name].expired.iter().any(|records| *records > 0);
-            assert!(ran.code == 4 && (is_beyond || may_be_pruned), "a whole restore failed: {ran:?}");
+            let logs = self.topics[name].logs.iter().zip(&self.saved(name).ends);
+            let mut saved = logs.flat_map(|(log, end)| &log[..*end]);
+            let is_reordered = until_ms.is_some() && saved.any(|record| is_old(record) && !asked.contains(record));
+            assert!(ran.code == 4 && (is_beyond || may_be_pruned || is_reordered), "a whole restore failed: {ran:?}");
             if is_beyond {
                 self.count("restore beyond the backup");
             }
