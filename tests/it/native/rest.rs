@@ -138,7 +138,7 @@ fn a_reset_only_previews_its_diff_by_default() {
         });
         response
     };
-    assert_eq!(reset(json!({"topic": "orders", "to_offset": 10, "create": true, "validate_only": false})).0, 404);
+    assert_eq!(reset(json!({"topic": "orders", "to_offset": 10, "validate_only": false})).0, 404);
     let (status, first) = reset(json!({"topic": "orders", "to_offset": 10, "create": true, "validate_only": false}));
     assert_eq!((status, &first["offsets"][0]["current_offset"]), (200, &Value::Null), "{first}");
 
