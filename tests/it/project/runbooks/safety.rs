@@ -52,7 +52,9 @@ fn run_hooks(more: &[&str], code: i32, outcome: &str, text: &str) -> bool {
     operator.logbus("groups reset-offsets idle --topic orders --to-earliest --create --execute");
     let _member = stuck_member(&operator, 5);
     if more.contains(&"viewer") {
-        operator.logbus(&format!("profiles create viewer -b {} --read-only", broker.bootstrap()));
+        let profile =
+            operator.program("logbus", &["profiles", "create", "viewer", "-b", &broker.bootstrap(), "--read-only"]);
+        assert_eq!(profile.code, 0, "{}", profile.err);
     }
     std::thread::scope(|scope| {
         for (runbook, words) in hook_steps() {
