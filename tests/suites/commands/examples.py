@@ -58,6 +58,8 @@ BREAKS: list[Break] = [
     Break(r"^logbus lag\b", step="`verdict`", field="verdict"),
     Break(r"^logbus lag\b", step="`finding`", field="finding"),
     Break(r"^logbus topics alter .*--partitions", step="adding partitions"),
+    # The cluster has no bucket, so the page cannot create its tiered topic. `produce` used to create a plain one.
+    Break(r"^seq 1000000 \| logbus produce|remote\.storage\.enable=false", step="no longer creates a missing topic"),
 ]
 
 PROGRAMS = {"logbus", "echo", "printf", "seq", "sed", "jq", "head", "tail", "grep"}
