@@ -176,7 +176,7 @@ impl Reversal {
             let mut saved = group.current;
             saved.offsets = group.steps.iter().map(|offset| offset.saved()).collect();
             let undo_file = (!entry.is_undo).then(|| undo_file::for_undo(&saved.group));
-            self.add(RestoreOffsets { source: OffsetsSource::Journal(entry.id, saved), undo_file });
+            self.add(RestoreOffsets { source: OffsetsSource::Journal(entry.id, saved), undo_file, is_forced: false });
         }
         Ok(())
     }
@@ -185,7 +185,7 @@ impl Reversal {
         let origin = Origin::from_attribute(file);
         if origin.differences(&Origin::of(cluster, &origin.topics()).await?).is_empty() {
             self.is_unchecked = true;
-            self.add(RestoreOffsets { source: OffsetsSource::File(file.to_owned()), undo_file: None });
+            self.add(RestoreOffsets { source: OffsetsSource::File(file.to_owned()), undo_file: None, is_forced: false });
         } else {
             self.leave(step, "a topic of the group was recreated since, so its old offsets do not apply".to_owned());
         }
@@ -289,7 +289,7 @@ impl Reversal {
             let is_unchanged = now == *new && !stored.invalid.contains_key(pattern);
             let fact = format!("the declaration of {pattern} has changed again since");
             if is_unchanged || stored.is_hidden || self.overwrites([(*step).clone()], fact) {
-                self.add(DeclareGroups { pattern: pattern.clone(), declaration: *old });
+                self.add(DeclareGroups { pattern: pattern.clone(), declaration: *old, is_forced: true });
             }
         }
         Ok(())

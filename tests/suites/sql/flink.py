@@ -142,7 +142,7 @@ class Suite:
         expect_rows(self.flink("--flink-batch", f"SELECT box, kg {wanted}"), rows)
 
         self.flink("--flink-batch", f"INSERT INTO weighed SELECT box AS key, kg {wanted}")
-        records = [{"key": str(row["box"]), "value": {"kg": row["kg"]}} for row in rows]
+        records = [{"key": str(row["box"]), "value": {"kg": float(row["kg"])}} for row in rows]
         expect_rows(self.rows("SELECT key, value FROM weighed"), records)
 
     def test_an_updating_result_is_written_by_key(self) -> None:
