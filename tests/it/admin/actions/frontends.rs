@@ -234,7 +234,9 @@ fn a_preview_names_what_would_surprise_its_user() {
     let undo = console.apply(&json!({"type": "delete_group", "group": "billing"}))["undo"].clone();
     console.apply(&delete);
     setup.tool("topics create orders --partitions 2");
-    assert!(console.refusal(&undo, 409).contains("orders was recreated"));
+    let blocked = console.preview(&undo);
+    assert_says(&blocked, "warnings", "Topic orders was recreated");
+    assert_eq!(blocked["token"], json!(null));
 
     let empty = console.preview(&delete);
     setup.tool_with_input("produce orders", "record\n");

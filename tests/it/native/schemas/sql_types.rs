@@ -387,7 +387,7 @@ fn an_insert_reports_a_time_that_it_cuts_to_milliseconds() {
     let mut running = logbus(words).stderr(Stdio::piped()).spawn().unwrap();
     let err = collect(running.stderr.take().unwrap());
     let written = || sandbox.feed(0, "sql -o name --schema-registry @R", "SELECT at + 0 FROM out").out;
-    wait_until(|| !written().is_empty() && err.lock().unwrap().contains("cut a time"));
+    wait_until(|| !written().is_empty() && err.lock().unwrap().contains("a time was cut"));
     running.kill().unwrap();
     running.wait().unwrap();
     assert_eq!(written(), "1234\n");
