@@ -10,10 +10,11 @@ use serde_json::{Map, Value};
 /// The fields that name a resource or an operation.
 #[rustfmt::skip] // as many as fit
 const NAMING_FIELDS: &[&str] = &[
-    "action", "all_topics", "broker", "by_duration", "connector", "election_type", "entity_name", "entity_type", "group",
-    "host", "kind", "name", "operation", "partition", "partitions", "partitions_count", "pattern_type", "permission",
-    "principal", "replication_factor", "resource_name", "resource_type", "shift_by", "to_datetime", "to_earliest",
-    "to_latest", "to_offset", "topic", "topic_name", "transactional_id", "user", "validate_only",
+    "action", "all_topics", "broker", "by_duration", "connector", "create", "election_type", "entity_name",
+    "entity_type", "force", "group", "host", "kind", "name", "operation", "partition", "partitions", "partitions_count",
+    "pattern_type", "permission", "principal", "replication_factor", "resource_name", "resource_type", "shift_by",
+    "to_datetime", "to_earliest", "to_latest", "to_offset", "topic", "topic_name", "transactional_id", "user",
+    "validate_only",
 ];
 /// The fields whose content is chosen by the user, and may therefore use the names above.
 const OPAQUE_FIELDS: &[&str] = &["config", "headers", "key", "record", "records", "value"];
