@@ -101,6 +101,11 @@ impl Commits {
         consumer.positions().for_each(|(at, offset)| self.ledger.write(at, offset, written));
     }
 
+    /// Records the bytes that have reached the pipe before a write was abandoned. Their records are never committed.
+    pub const fn after_abandoned_write(&mut self, written: u64) {
+        self.written = written;
+    }
+
     /// Makes the next poll commit, because other members may be waiting for that.
     pub fn hurry(&mut self) {
         self.due = Some(Instant::now());
@@ -119,7 +124,8 @@ impl Commits {
         Ok(is_committed)
     }
 
-    /// Waits for the reader, until it has read nothing for `patience`, and commits what it has taken.
+    /// Waits for the reader, until it has read nothing for `patience`, and commits what it has taken of the
+    /// `records` that were printed.
     ///
     /// # Errors
     /// Fails if the coordinator rejects the commit.
@@ -128,6 +134,7 @@ impl Commits {
         consumer: &mut Consumer,
         interrupt: &Interrupt,
         patience: Duration,
+        records: u64,
     ) -> Result<Outcome, ClientError> {
         let started = Instant::now();
         self.reader.check(self.written);
@@ -136,10 +143,11 @@ impl Commits {
             && self.stay_in_group(consumer, interrupt).await
         {}
         self.reader.wait(self.written, SHORT_WAIT).await;
+        let has_taken_all = self.reader.take_single_record(records, self.written);
 
         for _ in 0..LAST_ATTEMPTS {
             // Ctrl-C also ends the reader, which has then not refused any records.
-            let offsets = if self.reader.is_gone() && !interrupt.is_set() {
+            let offsets = if self.reader.is_gone() && !has_taken_all && !interrupt.is_set() {
                 self.ledger.offsets_after_close(self.reader.taken())
             } else {
                 self.ledger.offsets_after(self.reader.taken())

@@ -1,4 +1,4 @@
-//! The one way in which a command that streams records learns of SIGINT and SIGTERM.
+//! The one way in which a command that streams records learns of SIGINT, SIGTERM and SIGHUP.
 //!
 //! The command then takes no more input, flushes what it has accepted, commits only what it has written, leaves its
 //! group and says how far it got. It does the same after a closed pipe or a failed write. If that hangs, another
@@ -20,6 +20,7 @@ const SAME_REQUEST: Duration = Duration::from_secs(1);
 pub enum Signal {
     Interrupt,
     Terminate,
+    Hangup,
 }
 
 impl Signal {
@@ -28,6 +29,7 @@ impl Signal {
         match self {
             Signal::Interrupt => 130,
             Signal::Terminate => 143,
+            Signal::Hangup => 129,
         }
     }
 }
@@ -43,9 +45,12 @@ impl Interrupt {
     /// Starts listening. It has a thread of its own, because the command's thread may block in a write.
     pub fn listen() -> io::Result<Interrupt> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-        let (mut interrupt, mut terminate) = {
+        // A handler would take away the protection of `nohup`.
+        let handles_hangup = logbus_platform::process::ignores(rustix::process::Signal::HUP) == Some(false);
+        let (mut interrupt, mut terminate, mut hangup) = {
             let _entered = runtime.enter();
-            (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?)
+            let hangup = handles_hangup.then(|| signal(SignalKind::hangup())).transpose()?;
+            (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?, hangup)
         };
 
         let flag = Arc::new(AtomicBool::new(false));
@@ -58,10 +63,12 @@ impl Interrupt {
                 let signal = tokio::select! {
                     _ = interrupt.recv() => Signal::Interrupt,
                     _ = terminate.recv() => Signal::Terminate,
+                    Some(()) = async { hangup.as_mut()?.recv().await } => Signal::Hangup,
                     () = sender.closed() => return,
                 };
 
-                if first.get_or_insert_with(Instant::now).elapsed() > SAME_REQUEST {
+                // Both the shell and the kernel report a lost terminal, and neither asks for haste.
+                if first.get_or_insert_with(Instant::now).elapsed() > SAME_REQUEST && signal != Signal::Hangup {
                     let _ = writeln!(io::stderr(), "error: interrupted again, so the work in flight was not finished");
                     std::process::exit(signal.exit_code().into());
                 }

@@ -10,6 +10,7 @@ pub mod pipe;
 pub mod prompt;
 pub mod record_json;
 pub mod run_future;
+pub mod stdout;
 
 pub use exit::Exit;
 pub use logbus_text::terminal;

@@ -6,6 +6,7 @@
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
+use logbus_platform::process::COUNTS_BYTES_OF_CLOSED_PIPE;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 
@@ -60,7 +61,7 @@ pub struct Reader {
 impl Reader {
     /// Starts to follow the reader, before anything is written.
     pub fn of_stdout() -> Reader {
-        Reader::new(fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo))
+        Reader::new(is_stdout())
     }
 
     fn new(is_pipe: bool) -> Reader {
@@ -80,6 +81,16 @@ impl Reader {
         if !self.is_gone {
             self.advance(read, Instant::now());
         }
+    }
+
+    /// Counts the output as taken if it is a single record, which the reader has read to its end before it exited.
+    /// Of several records, it may have used only the first.
+    pub fn take_single_record(&mut self, records: u64, written: u64) -> bool {
+        let is_taken = records == 1 && self.is_gone && COUNTS_BYTES_OF_CLOSED_PIPE && unread_bytes() == 0;
+        if is_taken {
+            self.taken = written;
+        }
+        is_taken
     }
 
     fn advance(&mut self, read: u64, now: Instant) {
@@ -123,6 +134,11 @@ impl Reader {
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
+}
+
+/// Returns whether stdout is a pipe.
+pub fn is_stdout() -> bool {
+    fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo)
 }
 
 /// Returns the number of bytes in the pipe. At its writing end, Linux reports them by FIONREAD, and macOS as its size.

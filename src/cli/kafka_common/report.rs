@@ -15,6 +15,8 @@ use serde_json::{Map, Value, json};
 
 use crate::grammar::usage::Stop;
 use logbus_cli_common::Exit;
+use logbus_cli_common::interrupt::{Interrupt, Signal};
+use logbus_cli_common::stdout::Stdout;
 
 /// Schema version of every document. Incremented when a field is removed or changes its meaning.
 const SCHEMA: u32 = 1;
@@ -102,7 +104,7 @@ struct ReportState {
     output_error: Option<io::ErrorKind>,
     started: bool,
     failed_condition: Option<String>,
-    lines: Option<BufWriter<io::Stdout>>,
+    lines: Option<BufWriter<Stdout>>,
 }
 
 thread_local! {
@@ -149,7 +151,7 @@ impl ReportState {
 
     /// Writes one line without waiting for the tool to end. A write error marks stdout as closed.
     fn line(&mut self, value: &dyn Display) {
-        let out = self.lines.get_or_insert_with(|| BufWriter::with_capacity(64 << 10, io::stdout()));
+        let out = self.lines.get_or_insert_with(|| Stdout::default().buffered());
         if let Err(error) = writeln!(out, "{value}") {
             self.output_error.get_or_insert(error.kind());
         }
@@ -174,7 +176,7 @@ impl ReportState {
             return Exit::Usage;
         }
         // A signal is the normal way to stop a long-running tool.
-        let succeeded = matches!(code, 0 | INTERRUPTED | TERMINATED);
+        let succeeded = matches!(code, 0 | INTERRUPTED | TERMINATED) || code == Signal::Hangup.exit_code();
         match (self.errors.is_empty(), self.successes) {
             (true, _) if self.failed_condition.is_some() => Exit::ConditionFails,
             (true, _) if succeeded => Exit::Done,
@@ -231,6 +233,11 @@ pub fn is_output_closed() -> bool {
 /// Fails if a line could not be written.
 pub fn check_output() -> io::Result<()> {
     with_state(|state| state.output_error).map_or(Ok(()), |kind| Err(kind.into()))
+}
+
+/// Lets a signal end a write of [`line`] that blocks. Call it before the first line.
+pub fn write_lines_until(interrupt: &Interrupt) {
+    with_state(|state| state.lines = Some(Stdout::until(interrupt).buffered()));
 }
 
 /// Reports one line of streaming output, without the usual envelope.

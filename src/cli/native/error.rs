@@ -129,6 +129,13 @@ impl CliError {
     }
 }
 
+/// Ends a bounded output that its reader has cut short. `| head` is no error, but the result is not whole.
+pub(crate) fn closed_output() -> Exit {
+    static NOTED: std::sync::Once = std::sync::Once::new();
+    NOTED.call_once(|| note!("note: the output was closed before its end"));
+    Exit::Partly
+}
+
 impl std::fmt::Display for CliError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.message)

@@ -17,18 +17,19 @@ use logbus_ops::topic_patterns::is_pattern;
 /// A suggestion is not worth a longer wait.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The cluster that the command has used, and whether an error said that something does not exist.
-static SEEN: Mutex<(Option<ClientConfig>, bool)> = Mutex::new((None, false));
+/// The cluster that the command has used, and the errors that said that something does not exist.
+static SEEN: Mutex<(Option<ClientConfig>, Vec<String>)> = Mutex::new((None, Vec::new()));
 
 /// Remembers the cluster of the running command.
 pub(crate) fn note_cluster(config: &ClientConfig) {
     SEEN.lock().0.get_or_insert_with(|| config.clone());
 }
 
-/// Remembers whether an error is about a name that does not exist.
+/// Remembers an error that is about a name that does not exist.
 pub(crate) fn note_error(message: &str) {
-    SEEN.lock().1 |=
-        ["does not exist", "no such", "not found", "invalid topic"].iter().any(|words| message.contains(words));
+    if ["does not exist", "no such", "not found", "invalid topic"].iter().any(|words| message.contains(words)) {
+        SEEN.lock().1.push(message.to_owned());
+    }
 }
 
 /// Returns the name in `known` that `text` spells in any case. Brokers ignore a filter that they do not know.
@@ -48,7 +49,8 @@ pub(crate) fn subcommand<'a>(command: &'a Command, word: &str) -> Option<&'a str
 
 /// Prints a hint for each typed topic or group that does not exist, but resembles one that does.
 pub(crate) fn suggest(mut command: &Command, mut matches: &ArgMatches) {
-    let (Some(config), true) = std::mem::take(&mut *SEEN.lock()) else { return };
+    let (config, errors) = std::mem::take(&mut *SEEN.lock());
+    let Some(config) = config.filter(|_| !errors.is_empty()) else { return };
     while let Some((name, inner)) = matches.subcommand()
         && let Some(subcommand) = command.find_subcommand(name)
     {
@@ -63,7 +65,12 @@ pub(crate) fn suggest(mut command: &Command, mut matches: &ArgMatches) {
         Vec::from_iter(values.map(|value| value.to_string_lossy().into_owned()))
     };
     let topics = typed("topic");
-    let group_ids = typed("group");
+    let mut group_ids = typed("group");
+    // Next to a mistyped topic, the group may well be a new one.
+    let is_named = |name: &String| errors.iter().any(|error| error.split([' ', ':']).any(|word| word == name));
+    if topics.iter().any(is_named) {
+        group_ids.retain(is_named);
+    }
     let takes_patterns =
         command.get_arguments().filter_map(|arg| arg.get_help()).any(|help| help.to_string().contains("pattern"));
 

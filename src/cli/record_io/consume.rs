@@ -5,7 +5,7 @@ mod search;
 mod tail;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufWriter, StdoutLock, Write};
+use std::io::{self, BufWriter, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use indicatif::ProgressBar;
@@ -16,23 +16,23 @@ use self::tail::Line;
 pub use self::tail::Tail;
 use logbus_actions::ActionError;
 use logbus_cli_common::commits::starts;
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_cli_common::pipe::Counted;
+use logbus_cli_common::stdout::{Abandoned, BUFFER_BYTES, Stdout};
 use logbus_client::{At, Consumer, PartitionRecords};
 use logbus_records::{Decoder, Query};
+use logbus_registry::RegistryError;
 use logbus_text::display;
 use logbus_transfer::time_range::TimeRange;
 use logbus_wire::batch::Record;
 
-/// Size of the buffer for stdout.
-const BUFFER_BYTES: usize = 64 << 10;
-
 /// The buffered stdout.
-pub struct Out(BufWriter<Counted<StdoutLock<'static>>>);
+pub struct Out(BufWriter<Counted<Stdout>>);
 
 impl Out {
-    /// Locks stdout.
-    pub fn lock() -> Out {
-        Out(BufWriter::with_capacity(BUFFER_BYTES, Counted::new(io::stdout().lock())))
+    /// Returns a stdout that does not block for long after a signal.
+    pub fn until(interrupt: &Interrupt) -> Out {
+        Out(BufWriter::with_capacity(BUFFER_BYTES, Counted::new(Stdout::until(interrupt))))
     }
 
     /// Returns the number of bytes that have left the buffer.
@@ -58,13 +58,19 @@ pub struct Totals {
 pub enum Stop {
     /// The reader of stdout has exited.
     Closed,
+    /// The reader has not taken a write after a signal.
+    Abandoned,
     /// A record could not be read or written.
     Failed(ActionError),
 }
 
 impl From<io::Error> for Stop {
     fn from(error: io::Error) -> Stop {
-        if error.kind() == io::ErrorKind::BrokenPipe { Stop::Closed } else { Stop::Failed(ActionError::io(&error)) }
+        match error.kind() {
+            io::ErrorKind::BrokenPipe => Stop::Closed,
+            _ if Abandoned::is_cause_of(&error) => Stop::Abandoned,
+            _ => Stop::Failed(ActionError::io(&error)),
+        }
     }
 }
 
@@ -96,6 +102,10 @@ pub struct Printer<'a> {
     pub resumes_group: bool,
     /// Collects the records instead, until [`Printer::print_tail`] prints the newest.
     pub tail: Option<Tail>,
+    /// Whether to stop before a record whose schema cannot be fetched, because a commit would skip it for good.
+    pub stops_at_outage: bool,
+    /// The failure of the Schema Registry that has stopped the printing.
+    pub outage: Option<RegistryError>,
 }
 
 impl Printer<'_> {
@@ -161,6 +171,10 @@ impl Printer<'_> {
             search::search(self.query, self.times, self.decoder, polled, &end_of)
         };
         self.totals.unsearchable += self.decoder.failures() - failures_before;
+        if self.stops_at_outage {
+            // It is not known which records of this poll the search has missed.
+            self.outage = outage(self.decoder);
+        }
 
         let before = *self.totals;
         let mut searched = searched.into_iter();
@@ -179,7 +193,9 @@ impl Printer<'_> {
             if flushed.is_err() {
                 *self.totals = before;
             }
-            (self.print_warnings)(self.decoder);
+            if self.outage.is_none() {
+                (self.print_warnings)(self.decoder);
+            }
             printed.and(flushed.map_err(Stop::from))
         });
 
@@ -257,7 +273,7 @@ impl Printer<'_> {
         let topic = &records.topic;
         let partition = records.partition;
         let at = (topic.clone(), partition);
-        if self.must_stop() || (end < i64::MAX && !self.open.contains(&at)) {
+        if self.must_stop() || self.outage.is_some() || (end < i64::MAX && !self.open.contains(&at)) {
             consumer.used_until(topic, partition, records.start());
             return Ok(());
         }
@@ -267,6 +283,8 @@ impl Printer<'_> {
         let mut found = matches.as_ref().map(|matches| matches.found.iter().peekable());
         let mut scanned = 0;
         let mut has_stopped = false;
+        let mut line = Vec::new();
+        let mut left_at = None;
         let times = Some(self.times).filter(|times| !times.is_all());
         let mut visit = |record: &Record<'_>| {
             if record.offset.0 >= end {
@@ -281,9 +299,23 @@ impl Printer<'_> {
                 return true;
             }
 
+            let result = if self.stops_at_outage {
+                line.clear();
+                let formatted = self.format.write(topic, partition, record, self.decoder, &mut scratch, &mut line);
+                self.outage = outage(self.decoder);
+                if self.outage.is_some() {
+                    left_at = Some(record.offset.0);
+                    has_stopped = true;
+                    return false;
+                }
+                formatted.and_then(|()| out.write_all(&line))
+            } else {
+                self.format.write(topic, partition, record, self.decoder, &mut scratch, out)
+            };
+
             self.totals.records += 1;
             self.totals.bytes += size_of_record(record);
-            if let Err(error) = self.format.write(topic, partition, record, self.decoder, &mut scratch, out) {
+            if let Err(error) = result {
                 written = Err(error);
                 return false;
             }
@@ -308,7 +340,7 @@ impl Printer<'_> {
         self.totals.scanned += scanned;
 
         written?;
-        let next = next.map_err(|error| Stop::Failed(error.into()))?;
+        let next = left_at.map_or(next, Ok).map_err(|error| Stop::Failed(error.into()))?;
         // The record at which the visit has stopped may be beyond the end.
         consumer.used_until(topic, partition, next.min(end));
 
@@ -318,6 +350,11 @@ impl Printer<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns the error of a registry that does not answer or denies access. Unknown schema IDs are the records' fault.
+fn outage(decoder: &Decoder) -> Option<RegistryError> {
+    decoder.registry_error().filter(|error| !matches!(error, RegistryError::Invalid(_)))
 }
 
 /// Returns the size of a record's key and value.

@@ -41,7 +41,7 @@ pub use dialog::{AnyAction, Confirm, Dialog};
 pub use erased::{AnyOutcome, AnyValue, BoxedAction};
 pub use error::{ActionError, Failure, Result};
 pub use logbus_grants::Role;
-pub use record::{record, record_undo_files, set_record_handler};
+pub use record::{record, record_read, record_undo_files, set_record_handler};
 pub use report::{Item, Report, Risk, Undo, list};
 pub use resources::{Resources, authorized_operations};
 pub(crate) use runner::risks_of;

@@ -12,8 +12,8 @@ use crate::journal::{ClusterIdentity, Journal, Step, TopicState};
 use crate::resources::TopicIds;
 use crate::{ActionError, Context, Report, Resources, Result, Undo};
 use logbus_client::{Cluster, read_text};
-use logbus_ops::groups::saved::{self, SavedOffset, SavedOffsets};
 use logbus_model::Warning;
+use logbus_ops::groups::saved::{self, SavedOffset, SavedOffsets};
 
 const NEW_TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -43,10 +43,12 @@ pub async fn record_undo_files(context: &Context, title: String, offset_files: &
         report.journal_id = undo_file.and_then(|file| journal.entry_of(&file)).map(|entry| entry.id);
     } else {
         report.undo_may_delete_records = report.steps.iter().any(Step::changes_retention);
-        let change = Change { title, steps: std::mem::take(&mut report.steps), offset_files, undo_file };
+        let change = Change { title, steps: std::mem::take(&mut report.steps), offset_files, undo_file, read_by: None };
         match change.add_to(journal, &context.cluster, report.applied_file.as_deref()).await {
             Ok(id) => report.journal_id = id,
-            Err(error) => report.warnings.push(Warning::convenience(format!("`logbus undo` will not list this change: {}", error.message))),
+            Err(error) => report
+                .warnings
+                .push(Warning::convenience(format!("`logbus undo` will not list this change: {}", error.message))),
         }
     }
 
@@ -55,17 +57,30 @@ pub async fn record_undo_files(context: &Context, title: String, offset_files: &
     }
 }
 
+/// Records the commits of a read into a pipe, whose old offsets are in `file`. Returns the number of the change.
+pub async fn record_read(journal: &Journal, cluster: &Cluster, group: &str, file: &Path) -> Result<Option<u64>> {
+    let change = Change {
+        title: format!("read into a pipe as group {group}"),
+        steps: Vec::new(),
+        offset_files: &[file.to_owned()],
+        undo_file: Some(file.to_owned()),
+        read_by: Some(group.to_owned()),
+    };
+    change.add_to(journal, cluster, None).await
+}
+
 struct Change<'a> {
     title: String,
     steps: Vec<Step>,
     offset_files: &'a [PathBuf],
     undo_file: Option<PathBuf>,
+    read_by: Option<String>,
 }
 
 impl Change<'_> {
     /// Returns its number, if it can be reverted. Applying the undo file of another change undoes that one.
     async fn add_to(self, journal: &Journal, cluster: &Cluster, applied_file: Option<&Path>) -> Result<Option<u64>> {
-        let Change { title, mut steps, offset_files, undo_file } = self;
+        let Change { title, mut steps, offset_files, undo_file, read_by } = self;
         for file in offset_files {
             steps.extend(offset_steps(cluster, file).await?);
         }
@@ -77,7 +92,7 @@ impl Change<'_> {
         let undone = undone.filter(|entry| entry.undone_ms.is_none());
         let journal = undone.as_ref().map_or_else(|| journal.clone(), |entry| journal.undoing(entry));
         let undo_file = undo_file.map(|file| std::path::absolute(&file).unwrap_or(file));
-        let entry = journal.add(NewEntry { cluster: identity, title, steps, undo_file })?;
+        let entry = journal.add(NewEntry { cluster: identity, title, steps, undo_file, read_by })?;
         undone.map(|entry| journal.mark_undone(&entry, Vec::new())).transpose()?;
         Ok(entry.is_revertible().then_some(entry.id))
     }

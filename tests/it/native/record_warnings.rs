@@ -66,6 +66,20 @@ fn a_search_with_a_group_commits_only_on_request_and_can_be_undone() {
 }
 
 #[test]
+fn a_read_into_a_pipe_can_be_undone_by_its_number_and_leaves_last_alone() {
+    let fixture = Fixture::new().with_backlog();
+    let drain = "consume orders -g billing --until end";
+    let read = fixture.expect(0, drain, "");
+    assert_eq!(fixture.expect(0, &format!("{drain} -X fetch.max.wait.ms=10"), "").err.lines().count(), 1);
+
+    let last = fixture.expect(0, "undo last", "");
+    assert!(!last.out.contains("pipe") && last.err.contains("`last` skips reads"), "{}{}", last.out, last.err);
+
+    fixture.expect(0, read.err.lines().last().unwrap().strip_prefix("to undo: logbus ").unwrap(), "");
+    assert_eq!(fixture.lag(), 3);
+}
+
+#[test]
 fn a_profile_that_refuses_a_reset_refuses_a_search_that_commits() {
     let fixture = Fixture::new().with_backlog();
     for name in ["orders", "billing"] {
@@ -89,4 +103,7 @@ fn a_search_with_a_group_runs_where_no_undo_file_can_be_written() {
     std::fs::write(&undo_directory, "").unwrap();
     let found = fixture.expect(0, SEARCH, "");
     assert!(found.out == "three\n" && found.err.contains("the search cannot be undone"), "{}", found.err);
+
+    let read = fixture.expect(0, "consume orders -g new --until end -q", "");
+    assert_eq!((read.out.as_str(), read.err.as_str()), ("one\ntwo\nthree\n", ""));
 }

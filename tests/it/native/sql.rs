@@ -189,7 +189,7 @@ fn a_query_that_is_stopped_says_how_far_it_got() {
 
     let mut closed = start(Stdio::piped());
     drop(closed.child.stdout.take());
-    expect(closed, 0, "");
+    expect(closed, 4, "note: the output was closed");
 
     let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
     expect(start(full.into()), 1, "cannot write the result after 0 rows");

@@ -17,6 +17,9 @@ use crate::{DiskBytes, ProcessState, Program, Usage, procfs};
 /// Whether `MALLOC_ARENA_MAX` configures the allocator.
 pub const HAS_MALLOC_ARENAS: bool = cfg!(target_env = "gnu");
 
+/// Whether the writer of a pipe can still count the unread bytes after the reader has exited.
+pub const COUNTS_BYTES_OF_CLOSED_PIPE: bool = true;
+
 const DESCRIPTORS: &str = "/proc/self/fd";
 /// The niceness of background threads.
 const NICENESS: i32 = 10;
@@ -59,6 +62,13 @@ pub fn signal(pid: u32, start: u64, signal: Signal) -> io::Result<()> {
         Err(Errno::SRCH) => Ok(()),
         other => Ok(other?),
     }
+}
+
+/// Returns whether this process ignores a signal, as it does SIGHUP under `nohup`.
+pub fn ignores(signal: Signal) -> Option<bool> {
+    let status = read("/proc/self/status").ok()?;
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
+    Some(u128::from_str_radix(mask.trim(), 16).ok()? & (1 << (signal.as_raw() - 1)) != 0)
 }
 
 /// Returns the current user's processes whose executable has the file name `name`.

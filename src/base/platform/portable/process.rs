@@ -14,6 +14,9 @@ use crate::{DiskBytes, ProcessState, Program, Usage};
 /// Whether `MALLOC_ARENA_MAX` configures the allocator. That depends on the C library alone.
 pub const HAS_MALLOC_ARENAS: bool = cfg!(target_env = "gnu");
 
+/// macOS reports an empty pipe after the reader has exited, whatever was in it.
+pub const COUNTS_BYTES_OF_CLOSED_PIPE: bool = cfg!(target_os = "linux");
+
 /// `OPEN_MAX` of macOS. Its hard limit is "unlimited", but it rejects or does not honor a soft limit that high.
 const MAX_OPEN_FILES: u64 = 10_240;
 
@@ -58,6 +61,11 @@ pub fn signal(pid: u32, start: u64, signal: Signal) -> io::Result<()> {
         Err(Errno::SRCH) => Ok(()),
         other => Ok(other?),
     }
+}
+
+/// Returns `None`, because only `sigaction` could tell, which has no safe interface.
+pub fn ignores(_signal: Signal) -> Option<bool> {
+    None
 }
 
 /// Returns the current user's processes whose executable has the file name `name`.

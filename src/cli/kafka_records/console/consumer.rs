@@ -104,7 +104,7 @@ pub fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams
         }
         Err(ConsumeError::Unwritable(error)) => {
             writeln!(streams.err, "Unable to write to standard out, closing consumer.")?;
-            u8::from(error.kind() != io::ErrorKind::BrokenPipe)
+            interrupt.signal().map_or(u8::from(error.kind() != io::ErrorKind::BrokenPipe), |signal| signal.exit_code())
         }
         Err(ConsumeError::Poll(failure)) => {
             log4j("ERROR", format!("{stopped}\n{failure}"), streams.err)?;
@@ -281,7 +281,7 @@ async fn consume(
     };
 
     let skips_errors = options.has("skip-message-on-error");
-    let out = Output::new(streams.out);
+    let out = Output::new(streams.out, interrupt);
     let mut reader = Reader { plan, interrupt, limit, skips_errors, commits, count, out, err: streams.err };
     let result = reader.read(&mut consumer).await;
 
@@ -301,9 +301,7 @@ struct Opened {
 }
 
 async fn open(plan: &Plan, options: &Options) -> Result<Opened, ConsumeError> {
-    let fatal = |error: ClientError| {
-        ConsumeError::Fatal(Failure::from_ops_error(&OpsError::Client(error), "consumer"))
-    };
+    let fatal = |error: ClientError| ConsumeError::Fatal(Failure::from_ops_error(&OpsError::Client(error), "consumer"));
     let illegal =
         |error: OptionError| ConsumeError::Fatal(Failure::new("joptsimple.OptionException", error.to_string()));
     let bootstrap = options.value("bootstrap-server").map_err(illegal)?;
@@ -364,7 +362,7 @@ struct Reader<'a> {
     skips_errors: bool,
     commits: Option<Commits>,
     count: &'a mut u64,
-    out: Output<'a>,
+    out: Output,
     err: &'a mut dyn io::Write,
 }
 
@@ -402,10 +400,15 @@ impl Reader<'_> {
     }
 
     /// Polls once. `last` is the start of the timeout, which a rebalance restarts.
-    async fn poll(&mut self, consumer: &mut Consumer, last: &mut Instant) -> Result<Vec<PartitionRecords>, ConsumeError> {
+    async fn poll(
+        &mut self,
+        consumer: &mut Consumer,
+        last: &mut Instant,
+    ) -> Result<Vec<PartitionRecords>, ConsumeError> {
         let timeout = self.plan.timeout.unwrap_or(Duration::MAX);
         let polling = consumer.poll(timeout.min(Duration::from_millis(100)));
-        let fetched = poll_within(timeout.saturating_sub(last.elapsed()), polling).await.ok_or(ConsumeError::Stalled)??;
+        let fetched =
+            poll_within(timeout.saturating_sub(last.elapsed()), polling).await.ok_or(ConsumeError::Stalled)??;
         for warning in consumer.take_warnings() {
             log4j("WARN", warning, self.err)?;
         }
@@ -445,7 +448,8 @@ impl Reader<'_> {
             *self.count += 1;
             let written = if report::is_json() {
                 let decoder = formatter.decoder().unwrap_or(&raw);
-                self.out.write_json(|| logbus_cli_common::record_json::decoded_document(topic, partition, record, decoder))
+                self.out
+                    .write_json(|| logbus_cli_common::record_json::decoded_document(topic, partition, record, decoder))
             } else {
                 report::count_success();
                 formatter.write(topic, partition, timestamp_type(record.offset.0), record, None, &mut self.out.text)
@@ -476,7 +480,8 @@ impl Reader<'_> {
     /// Commits what the reader of stdout has taken. Like Java's consumer, it only logs a failure.
     async fn commit(&mut self, consumer: &mut Consumer, limit: Duration) {
         let Some(commits) = &mut self.commits else { return };
-        let cause = match tokio::time::timeout(limit, commits.finish(consumer, self.interrupt, limit / 2)).await {
+        let finished = commits.finish(consumer, self.interrupt, limit / 2, *self.count);
+        let cause = match tokio::time::timeout(limit, finished).await {
             Ok(Ok(Outcome::Committed | Outcome::Closed)) => return,
             Ok(Ok(Outcome::Unread)) => "the reader of standard out has not taken them".to_owned(),
             Ok(Ok(Outcome::Prevented)) | Err(_) => "a rebalance or an outage has prevented that".to_owned(),

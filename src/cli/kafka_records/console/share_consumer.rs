@@ -80,7 +80,9 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         }
         Err(ConsumeError::Unwritable(error)) => {
             writeln!(streams.err, "Unable to write to standard out, closing consumer.")?;
-            code = u8::from(error.kind() != io::ErrorKind::BrokenPipe);
+            code = interrupt
+                .signal()
+                .map_or(u8::from(error.kind() != io::ErrorKind::BrokenPipe), |signal| signal.exit_code());
             None
         }
         Err(ConsumeError::Poll(failure)) => {
@@ -243,7 +245,7 @@ async fn consume(
         timeout,
         rejects_errors: options.has("reject-message-on-error"),
         count,
-        out: Output::new(streams.out),
+        out: Output::new(streams.out, interrupt),
         err: streams.err,
         pipe: pipe::Reader::of_stdout(),
         flushed: 0,
@@ -274,7 +276,7 @@ struct Reader<'a> {
     timeout: Option<Duration>,
     rejects_errors: bool,
     count: &'a mut u64,
-    out: Output<'a>,
+    out: Output,
     err: &'a mut dyn io::Write,
     pipe: pipe::Reader,
     /// The size of the output at the last flush that has succeeded.
@@ -344,6 +346,7 @@ impl Reader<'_> {
             _ = self.interrupt.wait() => {}
         }
         self.pipe.wait(self.flushed, SHORT_WAIT).await;
+        self.pipe.take_single_record(*self.count, self.flushed);
         self.acknowledge_taken(consumer);
     }
 

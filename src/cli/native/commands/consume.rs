@@ -6,8 +6,8 @@ mod polling;
 mod positions;
 mod report;
 mod search;
-mod search_undo;
 mod stalls;
+mod undo;
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal as _;
@@ -23,10 +23,9 @@ use crate::decoding::{Decoding, print_warnings};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::note;
-use logbus_actions::Context;
-use logbus_actions::journal::Journal;
 use logbus_cli_common::commits::Commits;
 use logbus_cli_common::interrupt::Interrupt;
+use logbus_cli_common::pipe;
 use logbus_client::Properties;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
 use logbus_model::{TimestampMs, Warning, plural};
@@ -160,7 +159,13 @@ impl Args {
         if !self.quiet && !matches!(result, Ok(Ending::Closed)) {
             outcome.print_summary(&query, result.is_ok(), started.elapsed());
         }
-        outcome.report(&self, result?, &query, &decoder)
+
+        let undo = outcome.undo.take();
+        let exit = result.and_then(|ending| outcome.report(&self, ending, &query, &decoder));
+        if let Some(command) = undo {
+            note!("to undo: {command}");
+        }
+        exit
     }
 
     fn consumer_config(&self, properties: &Properties) -> Result<ConsumerConfig, CliError> {
@@ -204,7 +209,9 @@ impl Args {
         if self.group.is_none() && configured.is_some() {
             let source = self.connect.resolve()?.source_of("group.id").clone();
             if !matches!(source, Source::CommandLine) {
-                note::warning(&Warning::unused(format!("group.id from {source} is ignored: only --group joins a group")));
+                note::warning(&Warning::unused(format!(
+                    "group.id from {source} is ignored: only --group joins a group"
+                )));
                 return Ok(None);
             }
         }
@@ -237,7 +244,7 @@ impl Args {
         Ok(Vec::from_iter(all))
     }
 
-    /// Reads the records. If a search commits offsets, saves the old ones before, and records the change afterwards.
+    /// Reads the records. If its commits may skip some, saves the old offsets before, and records the change afterwards.
     async fn read_undoably(
         &self,
         cluster: Cluster,
@@ -248,14 +255,19 @@ impl Args {
     ) -> Result<Ending, CliError> {
         let partitions = self.partitions(&cluster).await?;
         let before = match &config.group {
-            Some(group) if self.commit && !query.is_empty() => search_undo::prepare(&cluster, group, &partitions).await?,
+            Some(group) if self.commit && !query.is_empty() => {
+                undo::before_search(&cluster, group, &partitions).await?
+            }
+            Some(group) if query.is_empty() && config.auto_commit.is_some() && pipe::is_stdout() => {
+                undo::before_piped_read(&cluster, group, &partitions, self.quiet).await
+            }
             _ => None,
         };
 
         // A read that fails may have committed offsets too.
         let result = self.read(&cluster, &partitions, config, query, decoder, outcome).await;
         if let Some(before) = before {
-            before.record(&Context { journal: Journal::of_user(), ..Context::new(cluster) }).await;
+            outcome.undo = before.record(cluster, outcome.totals.records).await;
         }
         result
     }
@@ -293,6 +305,8 @@ impl Args {
             print_warnings,
             resumes_group: config.group.is_some(),
             tail: self.tail.map(|count| Tail::new(count as usize)),
+            stops_at_outage: commits.is_some() && decoder.has_schemas(),
+            outage: None,
         };
         if !query.is_empty() && !self.quiet && group.is_none() {
             printer.progress = search::progress_bar(printer.remaining(&consumer));
@@ -305,7 +319,7 @@ impl Args {
             config: &config,
             interrupt: &interrupt,
             printer,
-            out: Out::lock(),
+            out: Out::until(&interrupt),
             group,
             commits,
             drain,
@@ -333,7 +347,10 @@ impl Args {
         };
         let may_surprise = self.from.is_none() && from == StartAt::Latest && config.group.is_none();
         if may_surprise && !self.quiet && std::io::stderr().is_terminal() {
-            note!("waiting for new records in {}; use --from-beginning to read existing records", self.topics.join(", "));
+            note!(
+                "waiting for new records in {}; use --from-beginning to read existing records",
+                self.topics.join(", ")
+            );
         }
 
         let range = positions::resolve(cluster, partitions, from, self.until).await?;

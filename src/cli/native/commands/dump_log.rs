@@ -29,7 +29,7 @@ use self::summary::Summary;
 use crate::connection::ConnectionArgs;
 use crate::decoding::{Decoding, print_warnings};
 use crate::display;
-use crate::error::{CliError, Exit};
+use crate::error::{CliError, Exit, closed_output};
 use crate::output::{Format, Output};
 use crate::table::Table;
 use logbus_java_regex::JavaRegex;
@@ -197,7 +197,7 @@ impl DumpLog {
 
         match flushed {
             Ok(()) => Ok(exit),
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(exit),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(exit.or(closed_output())),
             Err(_) => Ok(Exit::Failed),
         }
     }
@@ -209,10 +209,9 @@ impl DumpLog {
         }
 
         let now = TimestampMs::now().0;
-        let parse_time = |text: &Option<String>| {
-            text.as_deref().map(|text| display::parse_time(text, now)).transpose().map_err(CliError::usage)
-        };
-        let range = TimeRange::new(parse_time(&self.since)?, parse_time(&self.until)?)
+        let since = self.since.as_deref().map(|text| logbus_text::times::parse_cutoff_time(text, now)).transpose();
+        let until = self.until.as_deref().map(|text| display::parse_time(text, now)).transpose();
+        let range = TimeRange::new(since.map_err(CliError::usage)?, until.map_err(CliError::usage)?)
             .map_err(|empty| CliError::usage(empty.to_string()).with_hint(EmptyRange::HINT))?;
         let last_ms = range.until_ms().map_or(i64::MAX, |until| until.saturating_sub(1));
         let times = (!range.is_all()).then(|| range.since_ms().unwrap_or(i64::MIN)..=last_ms);
@@ -238,7 +237,9 @@ impl DumpLog {
 
         match result {
             Ok(exit) => Ok(run.damage.exit().or(exit)),
-            Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(run.damage.exit()),
+            Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
+                Ok(run.damage.exit().or(closed_output()))
+            }
             Err(ShowError::Cli(error)) => Err(error),
             Err(failure) => Err(CliError::failed(failure.to_string()).with_hint("the output is incomplete")),
         }

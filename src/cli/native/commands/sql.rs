@@ -12,7 +12,7 @@ use std::time::Duration;
 use self::row_format::{RowFormat, check_output, rows};
 use crate::connection::{ConnectionArgs, with_io_thread};
 use crate::decoding::{Decoding, print_warnings};
-use crate::error::{CliError, Exit};
+use crate::error::{CliError, Exit, closed_output};
 use crate::output::Output;
 use crate::reporter::Reporter;
 use crate::{display, note};
@@ -184,13 +184,21 @@ impl Session<'_> {
         let is_read = check_output(printed)?;
 
         summary.warnings.retain(|warning| !warned.contains(warning));
-        Ok(Ended { exit: self.report(&summary)?, is_last: !is_read })
+        let exit = self.report(&summary)?;
+        let exit = if is_read || self.is_continuous() { exit } else { exit.or(closed_output()) };
+        Ok(Ended { exit, is_last: !is_read })
     }
 
     fn follow_options(&self) -> Result<FollowOptions, CliError> {
         let Args { name, from_beginning, append, idle_timeout, connect, .. } = self.args;
         let producer = ProducerConfig::from_properties(&connect.settings()?.1)?;
-        Ok(FollowOptions { name: name.clone(), from_beginning: *from_beginning, appends: *append, idle_timeout: *idle_timeout, producer })
+        Ok(FollowOptions {
+            name: name.clone(),
+            from_beginning: *from_beginning,
+            appends: *append,
+            idle_timeout: *idle_timeout,
+            producer,
+        })
     }
 
     /// Prints the warnings and figures of a statement, and returns its exit code.

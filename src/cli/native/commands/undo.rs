@@ -14,7 +14,7 @@ use crate::table::Table;
 use logbus_actions::journal::{ClusterIdentity, Entry, Journal, Step, preview_command};
 use logbus_actions::partitions::Goal;
 use logbus_actions::undo::{self, LaterChanges, Reversal};
-use logbus_actions::{AnyAction, Context, Report, Mode, Consent};
+use logbus_actions::{AnyAction, Consent, Context, Mode, Report};
 use logbus_model::{TimestampMs, Warning};
 use logbus_reassignment::AtEnd;
 
@@ -25,7 +25,7 @@ The list has the changes that this user made from this machine, but not those of
 Whatever has changed again since is left as it is, and so is a new topic that has received records.
 Offsets that have only moved forward are reverted with a warning, because consumers move them after every reset.
 An undo that deletes records asks first on a terminal. A script needs --yes for it, and its number instead of `last`.
-An undo is listed too, and can be undone by its number.
+Undos and the reads of `consume --group` into a pipe are listed too, but only their number selects them.
 
 Examples:
   logbus undo                  list the recent changes
@@ -123,9 +123,14 @@ impl Args {
         let (entries, unreadable) = journal.of_cluster(&block_on(ClusterIdentity::of(&context.cluster))??)?;
         let found = match self.change {
             Some(Selected::Id(id)) => entries.iter().find(|entry| entry.id == id),
-            // Repeating `undo last` must not repeat the mistake.
-            Some(Selected::Last) | None => entries.iter().find(|entry| !entry.is_undo),
+            // Repeating `undo last` must not repeat the mistake, and a scheduled job may have read since.
+            Some(Selected::Last) | None => entries.iter().find(|entry| !entry.is_undo && !entry.is_read()),
         };
+        let is_skipped = |entry: &&Entry| entry.is_read() && entry.undone_ms.is_none() && self.selects_last();
+        if let Some(read) = entries.iter().take_while(|entry| Some(*entry) != found).find(is_skipped) {
+            note!("note: `last` skips reads into a pipe; `{}` selects the newest", preview_command(read.id));
+        }
+
         // An unreadable file may be the last change, and then another one would be reverted.
         let hidden = unreadable.iter().filter(|(id, _)| match self.change {
             Some(Selected::Id(selected)) => *id == selected,
@@ -159,7 +164,14 @@ impl Args {
         if entries.is_empty() && self.output.is_table() {
             return print_out("No change to this cluster was made from this machine.\n");
         }
-        let rows = Vec::from_iter(entries.iter().take(self.limit).map(Row::of));
+
+        // Scheduled reads must not crowd out the other changes.
+        let mut reads = 0;
+        let listed = entries.iter().filter(|entry| {
+            reads += usize::from(entry.is_read());
+            !entry.is_read() || reads <= self.limit.div_ceil(4)
+        });
+        let rows = Vec::from_iter(listed.take(self.limit).map(Row::of));
         let ids = || rows.iter().map(|row| row.id.to_string()).collect();
         self.output.show("changes-made", &rows, ids, |_, _| self.table(&rows))
     }

@@ -16,6 +16,9 @@ use logbus_ops::cluster_identity::ClusterIdentity;
 
 /// The number of changes that are kept, for all clusters together.
 const MAX_ENTRIES: u64 = 1_000;
+/// The number of those that may be reads, in all and of one group.
+const MAX_READS: usize = 100;
+const MAX_READS_OF_GROUP: usize = 5;
 const FILE_PREFIX: &str = "logbus-change-";
 const VERSION: u32 = 1;
 
@@ -41,6 +44,9 @@ pub struct Entry {
     /// The undo file that was written for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     undo_file: Option<PathBuf>,
+    /// The group, if it is a read into a pipe. A scheduled job makes any number of those, so only the newest are kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    read_by: Option<String>,
 }
 
 /// A change to record.
@@ -49,12 +55,18 @@ pub(crate) struct NewEntry {
     pub(crate) title: String,
     pub(crate) steps: Vec<Step>,
     pub(crate) undo_file: Option<PathBuf>,
+    pub(crate) read_by: Option<String>,
 }
 
 impl Entry {
     /// Returns whether any part of it can be reverted.
     pub fn is_revertible(&self) -> bool {
         self.steps.iter().any(|step| !matches!(step, Step::Irreversible { .. }))
+    }
+
+    /// Returns whether it is a read into a pipe, which only its number selects.
+    pub const fn is_read(&self) -> bool {
+        self.read_by.is_some()
     }
 
     fn undo_file(&self) -> Option<&PathBuf> {
@@ -129,13 +141,24 @@ impl Journal {
         Ok(recorded.insert(entry).clone())
     }
 
-    fn create(&self, NewEntry { cluster, title, steps, undo_file }: NewEntry, is_undo: bool) -> Result<Entry> {
+    fn create(&self, new: NewEntry, is_undo: bool) -> Result<Entry> {
+        let NewEntry { cluster, title, steps, undo_file, read_by } = new;
         fs::create_dir_all(&self.dir).map_err(|error| ActionError::file("create", &self.dir, &error))?;
         let ids = self.ids()?;
         let id = ids.first().map_or(1, |last| last + 1);
         let time_ms = TimestampMs::now().0;
-        let mut entry =
-            Entry { version: VERSION, id, time_ms, cluster, title, steps, undone_ms: None, is_undo, undo_file };
+        let mut entry = Entry {
+            version: VERSION,
+            id,
+            time_ms,
+            cluster,
+            title,
+            steps,
+            undone_ms: None,
+            is_undo,
+            undo_file,
+            read_by,
+        };
         // Another process may take the same number.
         while let Err(error) = publish(&self.path(entry.id), &entry) {
             if error.kind() != io::ErrorKind::AlreadyExists {
@@ -143,11 +166,36 @@ impl Journal {
             }
             entry.id += 1;
         }
-        for old in ids.into_iter().filter(|old| old + MAX_ENTRIES <= entry.id) {
-            // The next change tries again.
-            let _ = fs::remove_file(self.path(old));
+
+        if entry.is_read() {
+            self.remove_old_reads(&entry, &ids);
+        } else {
+            ids.into_iter().skip(MAX_ENTRIES as usize - 1).for_each(|old| self.remove(old));
         }
         Ok(entry)
+    }
+
+    /// Makes room for a new read among the older entries, at the expense of reads alone.
+    fn remove_old_reads(&self, new: &Entry, older: &[u64]) {
+        let mut reads = 1;
+        let mut of_group = 1;
+        for old in older.iter().filter_map(|id| self.read(*id).ok()).filter(Entry::is_read) {
+            let is_of_group = old.read_by == new.read_by && old.cluster.is_same(&new.cluster);
+            of_group += usize::from(is_of_group);
+            if reads == MAX_READS || (is_of_group && of_group > MAX_READS_OF_GROUP) {
+                self.remove(old.id);
+            } else {
+                reads += 1;
+            }
+        }
+    }
+
+    /// Removes an entry, and the undo file of a read. After a failure, the next change tries again.
+    fn remove(&self, id: u64) {
+        if let Some(file) = self.read(id).ok().filter(Entry::is_read).and_then(|read| read.undo_file) {
+            let _ = fs::remove_file(file);
+        }
+        let _ = fs::remove_file(self.path(id));
     }
 
     fn read(&self, id: u64) -> Result<Entry> {
@@ -237,11 +285,48 @@ mod tests {
     }
 
     #[test]
+    fn a_stored_read_opens() {
+        let stored = r#"{"version":1,"id":3,"time_ms":5,"cluster":{"id":"c","servers":["a:1"],"topic_ids":{}},"title":"read into a pipe as group g","steps":[{"kind":"offset","group":"g","topic":"t","partition":0,"old":null,"new":30}],"undone_ms":null,"undo_file":"/undo/logbus-undo-read-g-4.json","read_by":"g"}"#;
+        let entry: Entry = serde_json::from_str(stored).unwrap();
+        assert!(entry.is_read() && entry.is_revertible());
+    }
+
+    #[test]
+    fn reads_replace_only_older_reads_and_their_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let journal = Journal::new(dir.path().join("changes"));
+        let cluster: ClusterIdentity = serde_json::from_str(r#"{"id":"c","servers":["a:1"],"topic_ids":{}}"#).unwrap();
+        let add = |read_by, undo_file| {
+            let new = NewEntry { cluster: cluster.clone(), title: String::new(), steps: vec![], undo_file, read_by };
+            journal.add(new).unwrap()
+        };
+        let change = add(None, None);
+
+        let file = dir.path().join("undo.json");
+        fs::write(&file, "").unwrap();
+        let first = add(Some("g".to_owned()), Some(file.clone()));
+        // Many runs have used up numbers.
+        write_new(&journal.path(5_000), &Entry { id: 5_000, undo_file: None, ..first }).unwrap();
+        (0..MAX_READS_OF_GROUP).for_each(|_| drop(add(Some("g".to_owned()), None)));
+        assert_eq!((journal.ids().unwrap().len(), file.exists()), (1 + MAX_READS_OF_GROUP, false));
+
+        (0..MAX_READS).for_each(|n| drop(add(Some(n.to_string()), None)));
+        add(None, None);
+        assert_eq!((journal.ids().unwrap().len(), journal.read(change.id).unwrap()), (2 + MAX_READS, change));
+    }
+
+    #[test]
     fn changes_are_listed_without_errors_while_others_are_added_and_removed() {
         let dir = tempfile::tempdir().unwrap();
         let journal = Journal::new(dir.path().to_owned());
         let cluster: ClusterIdentity = serde_json::from_str(r#"{"id":"c","servers":["a:1"],"topic_ids":{}}"#).unwrap();
-        let new = || NewEntry { cluster: cluster.clone(), title: "a change".into(), steps: vec![], undo_file: None };
+        let new = || NewEntry {
+            cluster: cluster.clone(),
+            title: "a change".into(),
+            steps: vec![],
+            undo_file: None,
+            read_by: None,
+        };
         let add = || journal.add(new()).unwrap();
         let first = add();
         for id in 2..=MAX_ENTRIES {

@@ -2,13 +2,14 @@
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _};
-use std::process::Stdio;
+use std::net::TcpListener;
+use std::process::{Command, Stdio};
 
 use logbus_client::{ClientConfig, Cluster};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{Reader, command, exits, run};
-use crate::support::harness::{Broker, command_result};
+use crate::support::harness::{Broker, KillOnDrop, command_result, wait_for_exit};
 
 /// The lines of a topic that is several times as large as a pipe.
 const RECORDS: usize = 4000;
@@ -61,7 +62,7 @@ fn a_drain_reads_each_record_once_and_starts_a_new_group_at_the_earliest_offset(
     assert_eq!(committed(&bootstrap, "g"), 3);
 
     exits(2, &bootstrap, "consume t -g g --until -1h");
-    exits(1, &bootstrap, "consume typo -g g --until end");
+    assert!(!exits(1, &bootstrap, "consume typo -g idle2 --until end").err.contains("did you mean group"));
     assert!(!run(&bootstrap, "topics list", "").out.contains("typo"));
 }
 
@@ -110,6 +111,100 @@ fn a_closed_pipe_commits_nothing_that_was_in_it() {
         assert_eq!(committed(&bootstrap, line.rsplit(' ').next().unwrap()), 0, "{line}");
     }
     assert_eq!(close_early(&bootstrap, "consume t --until end"), 4);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_single_record_is_committed_if_the_reader_has_read_all_of_it() {
+    let broker = broker_with(5);
+    let bootstrap = broker.bootstrap();
+    let one = "consume t --from-beginning -n 1 -g g";
+    for (runs, line) in (1..).zip([one, one, &format!("{CONSOLE} g --max-messages 1")]) {
+        assert_eq!((close_early(&bootstrap, line), committed(&bootstrap, "g")), (0, runs), "{line}");
+    }
+
+    let longer = format!("{one} -f {{offset}}:{{value}}");
+    assert_eq!((close_early(&bootstrap, &longer), committed(&bootstrap, "g")), (4, 3));
+}
+
+#[test]
+fn a_group_stops_before_the_first_record_that_needs_an_unavailable_registry() {
+    let broker = broker_with(2);
+    let bootstrap = broker.bootstrap();
+    run(&bootstrap, "produce t --input-format json", "{\"value_hex\":\"00000000010e0278\"}\n{\"value\":\"last\"}\n");
+    let registry = TcpListener::bind("127.0.0.1:0").unwrap();
+    let drain = format!("consume t --until end --schema-registry http://{}", registry.local_addr().unwrap());
+    std::thread::spawn(move || registry.incoming().for_each(drop));
+
+    for (options, printed) in [("-g g", 2), ("-g g -f json", 0), ("-g g --field id=7 --commit", 0)] {
+        let ran = exits(3, &bootstrap, &format!("{drain} {options}"));
+        assert_eq!((ran.out.lines().count(), committed(&bootstrap, "g")), (printed, 2), "{options}: {}", ran.err);
+    }
+}
+
+#[test]
+fn a_signal_stops_a_consumer_whose_pipe_is_full() {
+    let broker = broker_with(RECORDS);
+    let bootstrap = broker.bootstrap();
+    let lines = [("consume t --until end -g native".to_owned(), 4), (format!("{CONSOLE} console"), 143)];
+    let blocked = lines.map(|(line, code)| {
+        let child = command(&bootstrap, &line).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let pipe = child.stdout.as_ref().unwrap();
+        assert!(super::wait_until(|| rustix::io::ioctl_fionread(pipe).unwrap() > 0));
+        (KillOnDrop(child), line, code)
+    });
+    blocked.iter().for_each(|(child, ..)| kill_process(Pid::from_child(child), Signal::TERM).unwrap());
+
+    for (mut child, line, code) in blocked {
+        let group = line.rsplit(' ').next().unwrap();
+        assert_eq!(
+            (wait_for_exit(&mut child).unwrap().code(), committed(&bootstrap, group)),
+            (Some(code), 0),
+            "{line}"
+        );
+        assert!(run(&bootstrap, &format!("groups describe {group} -o json"), "").out.contains("Empty"), "{line}");
+    }
+}
+
+#[test]
+fn a_hangup_stops_a_consumer_in_order_unless_it_is_ignored() {
+    // The tests themselves may run under `nohup`.
+    if logbus_platform::process::ignores(Signal::HUP) != Some(false) {
+        return;
+    }
+    let broker = broker_with(5);
+    let bootstrap = broker.bootstrap();
+    let console = command(&bootstrap, &format!("{CONSOLE} g"));
+    let mut protected = Command::new("nohup");
+    protected.arg(console.get_program()).args(console.get_args());
+    for (name, value) in console.get_envs() {
+        match value {
+            Some(value) => protected.env(name, value),
+            None => protected.env_remove(name),
+        };
+    }
+
+    for (mut command, code, records) in [(console, 129, 6), (protected, 143, 8)] {
+        run(&bootstrap, "produce t", "last\n");
+        let mut reader = Reader::spawn("console", &mut command);
+        assert!(super::wait_until(|| reader.out().ends_with("last\n")));
+        reader.signal(Signal::HUP);
+        if code == 143 {
+            run(&bootstrap, "produce t", "alive\n");
+            assert!(super::wait_until(|| reader.out().ends_with("alive\n")));
+            reader.signal(Signal::TERM);
+        }
+
+        assert_eq!(wait_for_exit(&mut reader.child).unwrap().code(), Some(code));
+        assert_eq!(committed(&bootstrap, "g"), records);
+    }
+}
+
+#[test]
+fn a_dump_that_is_cut_short_is_partial() {
+    let broker = broker_with(RECORDS);
+    let partition = broker.data().join("t-0");
+    assert_eq!(close_early(&broker.bootstrap(), &format!("dump-log {} -p", partition.display())), 4);
 }
 
 #[test]

@@ -89,7 +89,7 @@ impl Polling<'_, '_> {
         if let Some(commits) = &mut self.commits {
             // `max.poll.interval.ms` is the time that Kafka gives an application for its records.
             let patience = if is_ok { self.config.rebalance_timeout } else { commits::SHORT_WAIT };
-            match commits.finish(&mut consumer, self.interrupt, patience).await {
+            match commits.finish(&mut consumer, self.interrupt, patience, self.printer.totals.records).await {
                 Ok(outcome) => self.outcome.commits = Some(outcome),
                 Err(error) => committed = Err(error.into()),
             }
@@ -97,7 +97,8 @@ impl Polling<'_, '_> {
         }
 
         if let Err(error) = consumer.close().await {
-            let text = format!("cannot leave group {group}, so it keeps this member until its session expires: {error}");
+            let text =
+                format!("cannot leave group {group}, so it keeps this member until its session expires: {error}");
             note::warning(&Warning::observation(text));
         }
         self.outcome.group = Some(group);
@@ -160,10 +161,16 @@ impl Polling<'_, '_> {
                 polled = self.poll(consumer, &mut progress) => polled?,
             };
             if let Err(stop) = self.printer.print(&polled, consumer, &mut self.out) {
+                if let (Stop::Abandoned, Some(commits)) = (&stop, &mut self.commits) {
+                    commits.after_abandoned_write(self.out.written());
+                }
                 return ending_of(stop);
             }
             if let Some(commits) = &mut self.commits {
                 commits.after_flush(consumer, self.out.written());
+            }
+            if let Some(outage) = self.printer.outage.take() {
+                return Err(outage.into());
             }
 
             if !polled.is_empty() {
@@ -246,7 +253,9 @@ impl Polling<'_, '_> {
                 }
                 ReadWarning::NotCounted { at: (topic, _), .. } => {
                     let hint = "--from with an offset or a time needs no count";
-                    self.outcome.shortfalls.push(Shortfall::new(Part::Records, event.to_string(), hint).in_topic(topic));
+                    self.outcome
+                        .shortfalls
+                        .push(Shortfall::new(Part::Records, event.to_string(), hint).in_topic(topic));
                 }
                 // The records from the divergence on were written after the read began.
                 ReadWarning::Truncated { at, to, .. } | ReadWarning::BeyondEnd { at, to, .. }
@@ -281,6 +290,7 @@ impl Polling<'_, '_> {
 fn ending_of(stop: Stop) -> Result<Ending, CliError> {
     match stop {
         Stop::Closed => Ok(Ending::Closed),
+        Stop::Abandoned => Ok(Ending::Interrupted),
         Stop::Failed(error) => Err(error.into()),
     }
 }

@@ -39,6 +39,8 @@ pub(super) struct Outcome {
     pub(super) group: Option<String>,
     pub(super) commits: Option<commits::Outcome>,
     pub(super) committed: Vec<(At, i64)>,
+    /// The command that reverts the commits.
+    pub(super) undo: Option<SuggestedCommand>,
     /// Keeps listening until the command ends, so that a second signal can still end it.
     pub(super) interrupt: Option<Interrupt>,
 }
@@ -69,7 +71,13 @@ impl Outcome {
     }
 
     /// Reports what the read left out or could not decode, and returns the exit code.
-    pub(super) fn report(self, args: &Args, ending: Ending, query: &Query, decoder: &Decoder) -> Result<Exit, CliError> {
+    pub(super) fn report(
+        self,
+        args: &Args,
+        ending: Ending,
+        query: &Query,
+        decoder: &Decoder,
+    ) -> Result<Exit, CliError> {
         let mut reporter = Reporter::new(&Output::default());
         Omission::deleted(&self.deleted).iter().for_each(|omission| reporter.add(omission.shortfall()));
         self.shortfalls.iter().for_each(|shortfall| reporter.add(shortfall.clone()));
@@ -126,7 +134,11 @@ impl Outcome {
         {
             let count = display::grouped(decoder.failures() as i64);
             let fact = format!("{count} of the keys and values could not be decoded, and were printed as bytes");
-            reporter.add(Shortfall::new(Part::Records, fact, "`-f json` shows their offsets, and --raw decodes nothing"));
+            reporter.add(Shortfall::new(
+                Part::Records,
+                fact,
+                "`-f json` shows their offsets, and --raw decodes nothing",
+            ));
         }
         Ok(())
     }

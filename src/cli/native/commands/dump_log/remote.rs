@@ -19,7 +19,7 @@ use self::find::Segment;
 use self::staging::Staging;
 use super::{DumpLog, ShowError};
 use crate::connection::with_io_thread;
-use crate::error::{CliError, Exit};
+use crate::error::{CliError, Exit, closed_output};
 use logbus_cli_common::terminal::line_for_err;
 use logbus_offline::dump::Filter;
 use logbus_record_io::dump_log::progress::Progress;
@@ -83,7 +83,7 @@ impl RemoteDump<'_> {
         match done {
             Ok(()) => Ok(self.outcome.exit()),
             Err(Failure::Local(ShowError::Io(error))) if error.kind() == io::ErrorKind::BrokenPipe => {
-                Ok(self.outcome.exit())
+                Ok(self.outcome.exit().or(closed_output()))
             }
             Err(failure) => Err(failure.into()),
         }

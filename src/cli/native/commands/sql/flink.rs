@@ -7,7 +7,7 @@ use tokio::runtime::Handle;
 
 use super::Args;
 use super::row_format::{check_output, rows};
-use crate::error::{CliError, Exit};
+use crate::error::{CliError, Exit, closed_output};
 use crate::output::print_out;
 use crate::{display, note};
 use logbus_cli_common::interrupt::Interrupt;
@@ -96,7 +96,11 @@ pub(crate) fn run(args: &Args, runtime: &Handle) -> Result<Exit, CliError> {
             }
         }
 
-        if !check_output(printed)? && !is_last {
+        let is_read = check_output(printed)?;
+        if !is_read && is_last && !is_open_ended {
+            return Ok(closed_output());
+        }
+        if !is_read && !is_last {
             let message = format!("the output was closed, so the script ended at line {}", statement.line);
             return Err(CliError::failed(message).with_exit(Exit::Partly));
         }

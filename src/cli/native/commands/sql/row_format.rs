@@ -55,7 +55,7 @@ fn print_shortfall(shortfall: &Shortfall) {
     note!("error: the result is partial: {}", terminal::line_for_err(&shortfall.fact));
 }
 
-/// Returns whether the output is still read. A reader that has closed it, as `head` does, has all that it wants.
+/// Returns whether the output is still read. A reader that has closed it, as `head` does, is no error.
 pub(super) fn check_output(printed: Printed) -> Result<bool, CliError> {
     match printed.failure {
         None => Ok(true),

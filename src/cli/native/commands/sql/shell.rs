@@ -86,7 +86,7 @@ pub(super) fn run(session: &Session<'_>) -> Result<Exit, CliError> {
             None => {
                 let interrupt = Interrupt::listen()?;
                 drop(session.run_script(&input, &interrupt).inspect_err(CliError::print));
-                if interrupt.signal() == Some(Signal::Terminate) {
+                if interrupt.signal().is_some_and(|signal| signal != Signal::Interrupt) {
                     return Ok(Exit::Partly);
                 }
             }
