@@ -34,11 +34,7 @@ pub struct Outcome {
 }
 
 /// Prints the frame.
-pub(super) async fn print(
-    source: &Arc<impl Source>,
-    model: Model,
-    options: &Options,
-) -> Result<Outcome, TopError> {
+pub(super) async fn print(source: &Arc<impl Source>, model: Model, options: &Options) -> Result<Outcome, TopError> {
     let (model, outcome) = poll_twice(source, model, options).await?;
     print_frame(&model, options)?;
     Ok(outcome)

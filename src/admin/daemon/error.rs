@@ -161,7 +161,8 @@ impl From<OpsError> for Problem {
 impl From<ActionError> for Problem {
     fn from(mut error: ActionError) -> Problem {
         if error.failure == Failure::Unconfirmed {
-            error.details = Vec::from_iter((!error.details.is_empty()).then(|| error.details.join(" ").replace("   ", " ")));
+            error.details =
+                Vec::from_iter((!error.details.is_empty()).then(|| error.details.join(" ").replace("   ", " ")));
             error = error.with_hint("to confirm it, repeat the request with the query parameter execute=true");
         }
 

@@ -175,7 +175,8 @@ fn check_whole(summary: &Summary) -> ApiResult<()> {
     }
 
     let message = format!("the result is partial: {}", facts.join("; "));
-    Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, 422, message).with_hint("allow a partial result to get its rows"))
+    Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, 422, message)
+        .with_hint("allow a partial result to get its rows"))
 }
 
 fn unavailable(message: impl Into<String>) -> Problem {

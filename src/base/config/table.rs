@@ -64,7 +64,8 @@ pub fn find(scope: Scope, name: &str) -> Option<&'static Setting> {
 /// Returns the known name that is most similar to a misspelled one. A broker's name for a setting leads to that setting.
 pub fn nearest(scope: Scope, name: &str) -> Option<&'static str> {
     let is_typed = |synonym: &String| synonym == name || synonym.strip_prefix("log.") == Some(name);
-    let of_broker = all(scope).find(|setting| setting.synonym.is_some_and(|it| broker_synonyms(it).iter().any(is_typed)));
+    let of_broker =
+        all(scope).find(|setting| setting.synonym.is_some_and(|it| broker_synonyms(it).iter().any(is_typed)));
 
     of_broker.map(|setting| setting.name).or_else(|| nearest_of(name, all(scope).map(|setting| setting.name)))
 }

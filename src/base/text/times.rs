@@ -5,6 +5,7 @@ mod parse;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use jiff::tz::{Offset, TimeZone};
 
 use crate::display;
 
@@ -52,6 +53,10 @@ fn parse_iso_days(text: &str) -> Option<Duration> {
 /// # Errors
 /// Returns a message with examples of valid times.
 pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
+    parse_time_in(text, now_ms, TimeZone::system)
+}
+
+fn parse_time_in(text: &str, now_ms: i64, local_zone: fn() -> TimeZone) -> Result<i64, String> {
     let trimmed = text.trim();
     let back = trimmed.strip_prefix("now").unwrap_or(trimmed).trim_start().strip_prefix('-');
     let parsed = match back.or_else(|| trimmed.strip_suffix(" ago")) {
@@ -62,12 +67,20 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
         }
         None => parse::unix_time(trimmed).or_else(|| parse::calendar_time(trimmed, now_ms)),
     };
-    parsed.ok_or_else(|| {
+    let ms = parsed.ok_or_else(|| {
         format!("`{text}` is not a time such as 2026-11-22T14:00:00Z, `yesterday 14:00+01:00`, @1700000000 or -1h")
-    })
+    })?;
+
+    let is_local_utc = || Timestamp::from_millisecond(ms).is_ok_and(|at| local_zone().to_offset(at) == Offset::UTC);
+    if parse::is_pasted_local_time(trimmed) && !is_local_utc() {
+        return Err(format!(
+            "`{text}` may be local time or UTC, which differ here; add its zone, as in `{trimmed} UTC`"
+        ));
+    }
+    Ok(ms)
 }
 
-/// Like [`parse_time`], for a time before which records are deleted or skipped.
+/// Like [`parse_time`], for a time before which records are deleted, skipped or not read.
 ///
 /// # Errors
 /// Also refuses a time in the future whose zone or unit was guessed. That guess is probably wrong, and would select
@@ -169,6 +182,16 @@ mod tests {
     }
 
     #[test]
+    fn a_time_from_a_log_needs_its_zone_where_local_time_is_not_utc() {
+        let parse = |text: &str| parse_time_in(text, 0, || Offset::from_hours(1).unwrap().to_time_zone());
+
+        for text in ["[2026-11-22 01:00:00,000]", "Nov 22, 2026 @ 01:00:00.000"] {
+            assert!(parse(text).unwrap_err().contains("add its zone"), "{text}");
+            assert_eq!(parse(&format!("{text} CET")), Ok(1_795_305_600_000), "{text}");
+        }
+    }
+
+    #[test]
     fn a_time_is_shown_with_its_distance_and_only_a_future_one_is_a_warning() {
         assert_eq!(as_understood(0, 1_800_000), "the time is 1970-01-01 00:00:00Z (30m ago)");
         assert!(
@@ -244,7 +267,7 @@ mod tests {
             ("1795305600.123", midnight + 123),
             ("@1795305600.5", midnight + 500),
         ] {
-            assert_eq!(parse_time(text, now), Ok(expected), "{text}");
+            assert_eq!(parse_time_in(text, now, || TimeZone::UTC), Ok(expected), "{text}");
         }
         for bad in [
             "",

@@ -67,7 +67,9 @@ pub fn open(path: Option<&Path>) -> io::Result<File> {
 /// A line that is far longer than `max_request_size` yields [`LineTooLong`], and reading continues with the next line.
 pub fn read(file: File, mark: ByteOrderMark, max_request_size: usize) -> mpsc::Receiver<Chunk> {
     let (sender, receiver) = mpsc::channel(READ_AHEAD_CHUNKS);
-    std::thread::spawn(move || pump_file(&file, mark, max_request_size, &mut |chunk| sender.blocking_send(chunk).is_ok()));
+    std::thread::spawn(move || {
+        pump_file(&file, mark, max_request_size, &mut |chunk| sender.blocking_send(chunk).is_ok())
+    });
     receiver
 }
 

@@ -9,7 +9,7 @@ use super::error::{CliError, Exit};
 use super::follow_up::UNDO_FILE_LABEL;
 use super::output::{Output, print_out};
 use super::table::Table;
-use logbus_actions::{Context, Report, Undo, preview_or_run, Mode};
+use logbus_actions::{Context, Mode, Report, Undo, preview_or_run};
 use logbus_cli_common::terminal::cell;
 use logbus_model::Warning;
 

@@ -276,6 +276,9 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(parsed) => parsed,
         Err(exit) => return exit,
     };
+    if let Err(e) = usage::check_names(&definition, &matches) {
+        return usage::report(&path, e);
+    }
     let cli = match Cli::from_arg_matches(&matches) {
         Ok(cli) => cli,
         Err(e) => return usage::report(&path, CliError::usage(e.kind().to_string())),

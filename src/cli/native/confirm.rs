@@ -45,6 +45,23 @@ fn act_boxed(context: &Context, action: BoxedAction, mode: Mode) -> Result<AnyOu
     })?
 }
 
+/// Gets one consent for the previews of several actions, so that the answer is about all of their risks.
+pub(crate) fn together(previews: &[Report]) -> Result<Consent, CliError> {
+    if is_interactive() {
+        previews.iter().for_each(show);
+        return ask("Apply these changes?");
+    }
+    if !previews.iter().any(Report::is_permanent) {
+        return Ok(Consent::Absent);
+    }
+
+    let harm = if previews.iter().any(Report::deletes_records) { "can delete records" } else { "cannot be undone" };
+    let effects = previews.iter().flat_map(|preview| &preview.warnings).flat_map(|warning| warning.text.lines());
+    Err(CliError::failed(format!("refusing to make these changes without confirmation, because they {harm}"))
+        .with_details(effects.map(str::to_owned).collect())
+        .with_hint("nothing was changed; add --execute to confirm them, or --dry-run to preview them"))
+}
+
 /// The flag of a command that acts at once.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct Confirmation {

@@ -14,7 +14,7 @@ use super::error::CliError;
 use super::route::RouteOptions;
 use super::{client_file, confirm, display, nearest, note, progress};
 use logbus_actions::journal::Journal;
-use logbus_actions::{Action, Context, Report, Mode};
+use logbus_actions::{Action, Context, Mode, Report};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Guard, Properties, is_same_address, parse_bootstrap};
 use logbus_client_files::Draft;

@@ -416,7 +416,7 @@ fn json_text<T: Serialize + ?Sized>(document: &Document<'_, T>) -> Result<String
     Ok(format!("{}\n", escape_controls(&text)))
 }
 
-/// Writes to stdout. Exits quietly if the reader has closed the pipe, as `head` does.
+/// Writes to stdout. Drops the text if the reader has closed the pipe, as `head` does.
 pub(crate) fn print_out(text: &str) -> Result<(), CliError> {
     Ok(write_stdout(text)?)
 }

@@ -74,7 +74,8 @@ pub(crate) fn refuse_bare_wildcard(typed: &[String], remedy: &str) -> Result<(),
     let is_bare = |name: &&String| !name.is_empty() && name.chars().all(|c| matches!(c, '*' | '?'));
     match typed.iter().find(is_bare) {
         Some(pattern) => {
-            let error = CliError::usage(format!("the pattern {pattern} has only wildcards, so it can match every topic"));
+            let error =
+                CliError::usage(format!("the pattern {pattern} has only wildcards, so it can match every topic"));
             Err(error.with_hint(format!("if you mean that, {remedy}")))
         }
         None => Ok(()),

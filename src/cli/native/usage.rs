@@ -1,6 +1,6 @@
 //! Parses the command line. If that fails, it prints the requested help, or an error with a hint and examples.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -46,6 +46,29 @@ pub(crate) fn parse(root: &mut Command, args: &[OsString]) -> Result<Parsed, Exi
         }
         None => Err(report_parse_error(root, args, &error)),
     }
+}
+
+/// Refuses an empty name of a topic, and an empty option that names a group. Both come from an unset variable.
+pub(crate) fn check_names(command: &Command, matches: &ArgMatches) -> Result<(), CliError> {
+    if let Some((name, matches)) = matches.subcommand() {
+        return command.find_subcommand(name).map_or(Ok(()), |command| check_names(command, matches));
+    }
+
+    for argument in command.get_arguments() {
+        let Some([kind, ..]) = argument.get_value_names() else { continue };
+        // Old clients could commit for a group without a name, so the commands for groups still accept it.
+        let is_name =
+            kind.starts_with("TOPIC") || argument.get_long().is_some_and(|long| ["topic", "group"].contains(&long));
+        let mut values = matches.try_get_raw(argument.get_id().as_str()).ok().flatten().into_iter().flatten();
+
+        if is_name && values.any(OsStr::is_empty) {
+            let name = argument.get_long().map_or_else(|| kind.to_string(), |long| format!("--{long}"));
+            return Err(
+                CliError::usage(format!("{name} is empty")).with_hint("in a script, check that its variable is set")
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Prints the error of a command that has run. A usage error without a hint of its own gets the command's examples.

@@ -3,6 +3,7 @@
 
 use std::io::Write as _;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -25,6 +26,7 @@ struct Frame {
 }
 
 static FRAME: Mutex<Option<Frame>> = Mutex::new(None);
+static IS_OUT_CLOSED: AtomicBool = AtomicBool::new(false);
 
 /// Parses an interval, raising it to the minimum.
 pub(crate) fn parse_interval(text: &str) -> Result<Duration, String> {
@@ -46,13 +48,22 @@ pub(crate) fn capture_stderr(line: &str) -> bool {
     FRAME.lock().as_mut().map(|frame| frame.err.push_str(line)).is_some()
 }
 
-/// Writes directly to stdout.
+/// Writes directly to stdout. After the reader has closed the pipe, as `head` does, the text is dropped. The command
+/// goes on, so that it finishes its changes and has its usual exit code.
 pub(crate) fn write_out(text: &str) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
-        Err(e) if e.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
+        Err(e) if e.kind() == std::io::ErrorKind::BrokenPipe => {
+            IS_OUT_CLOSED.store(true, Ordering::Relaxed);
+            Ok(())
+        }
         other => other,
     }
+}
+
+/// Returns whether text was dropped, which ends a command that would print forever.
+pub(crate) fn is_out_closed() -> bool {
+    IS_OUT_CLOSED.load(Ordering::Relaxed)
 }
 
 /// Runs a command repeatedly until Ctrl-C. An error in the first run is fatal. Later errors are shown and retried.
@@ -88,6 +99,9 @@ pub(crate) fn repeat(interval: Duration, title: &str, mut run: impl FnMut() -> R
         };
         if let Err(e) = write_out(&drawn) {
             return CliError::from(e).report();
+        }
+        if is_out_closed() {
+            return ExitCode::SUCCESS;
         }
         if !screen {
             let _ = std::io::stderr().write_all(frame.err.as_bytes());

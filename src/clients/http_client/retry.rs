@@ -77,7 +77,8 @@ mod tests {
 
     #[test]
     fn a_transient_error_is_repeated_three_times_unless_another_server_has_responded() {
-        let response = |status| Ok(Response { url: String::new(), status, body: Vec::new(), credentials_withheld: false });
+        let response =
+            |status| Ok(Response { url: String::new(), status, body: Vec::new(), credentials_withheld: false });
         let mut backoff = Backoff::default();
         let results = [response(408), Err(Failure::Unreachable(Vec::new())), response(500), response(500)];
         assert_eq!(results.map(|result| backoff.allows_repeat(&result)), [true, true, true, false]);

@@ -92,7 +92,11 @@ fn json_columns(fields: &[Field]) -> Vec<(String, String)> {
 /// An ID has no fraction, and is often cast to a string for a join with a key, where decimal places would not match.
 fn field_type(Field { name, data_type, .. }: &Field) -> String {
     let is_id = name == "id" || ["_id", "Id", "ID"].iter().any(|suffix| name.ends_with(suffix));
-    if is_id && matches!(data_type, DataType::Int | DataType::Long) { "BIGINT".to_owned() } else { json_type(data_type) }
+    if is_id && matches!(data_type, DataType::Int | DataType::Long) {
+        "BIGINT".to_owned()
+    } else {
+        json_type(data_type)
+    }
 }
 
 fn json_type(data_type: &DataType) -> String {

@@ -150,7 +150,8 @@ impl Database {
             hidden.iter().for_each(|(what, part)| self.execution.report_hidden(*part, what));
 
             // With `*`, the error column is next to each NULL.
-            let names_offsets = || tokenize(sql).iter().any(|token| token.unquoted().to_lowercase().ends_with("_offset"));
+            let names_offsets =
+                || tokenize(sql).iter().any(|token| token.unquoted().to_lowercase().ends_with("_offset"));
             if table == ClusterTable::Partitions
                 && let Some(shortfall) = unknown_offsets(&rows).filter(|_| names_offsets())
             {

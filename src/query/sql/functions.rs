@@ -11,8 +11,8 @@ use rusqlite::Connection;
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value as SqliteValue, ValueRef};
 
-use crate::copies::layout::{LOOKUP_KEY, lookup_key};
 use crate::conversion::{describe_value, may_be_time};
+use crate::copies::layout::{LOOKUP_KEY, lookup_key};
 use crate::execution::Execution;
 use crate::json::{self, NotJson, Step};
 use crate::{Value, number, time};

@@ -76,7 +76,8 @@ pub(crate) fn column_names(sql: &str) -> Vec<String> {
 
 /// Returns the names without aliases, and without the keywords of `LIMIT 1 OFFSET 2` and `PARTITION BY`.
 fn column_tokens<'t, 's>(tokens: &'t [Token<'s>]) -> impl DoubleEndedIterator<Item = &'t Token<'s>> {
-    let is = move |index: Option<usize>, text: &str| index.and_then(|at| tokens.get(at)).is_some_and(|one| one.is(text));
+    let is =
+        move |index: Option<usize>, text: &str| index.and_then(|at| tokens.get(at)).is_some_and(|one| one.is(text));
     let names = tokens.iter().enumerate().filter(move |&(index, token)| {
         let is_alias = is(index.checked_sub(1), "AS");
         let is_keyword = token.is("OFFSET") && is(index.checked_sub(2), "LIMIT")

@@ -17,7 +17,10 @@ pub(crate) fn instant(literal: &str, zone: &str) -> Option<String> {
 /// Resolves the literals that a statement itself converts to times, with `epoch_ms` or `CAST`.
 pub(crate) fn resolve_conversions(statement: &str, zone: &str, now_ms: i64) -> Result<String> {
     if parse_time(&format!("00:00 {zone}"), now_ms).is_err() {
-        return Err(SqlError::invalid(format!("unknown time zone `{zone}`"), "name a zone such as Europe/Paris or UTC"));
+        return Err(SqlError::invalid(
+            format!("unknown time zone `{zone}`"),
+            "name a zone such as Europe/Paris or UTC",
+        ));
     }
 
     let mut resolved = String::new();

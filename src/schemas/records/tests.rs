@@ -66,7 +66,12 @@ impl Sample {
             size_in_bytes: 0,
         };
         let is_match = query.matches(&self.1, "t", &record, &mut Vec::new());
-        self.1.take_warnings().pop().map(|warning| warning.text).or(query.unusable_fields().pop()).map_or(Ok(is_match), Err)
+        self.1
+            .take_warnings()
+            .pop()
+            .map(|warning| warning.text)
+            .or(query.unusable_fields().pop())
+            .map_or(Ok(is_match), Err)
     }
 }
 

@@ -487,7 +487,9 @@ fn successful(response: Response) -> Result<Response> {
         }
         // A gateway in front of the registry has its own error format.
         (429, _) => RegistryError::Refused { status, code: 429, message: format!("too many requests to {url}") },
-        (408 | 500, _) => RegistryError::Refused { status, code: status.into(), message: format!("HTTP {status} from {url}") },
+        (408 | 500, _) => {
+            RegistryError::Refused { status, code: status.into(), message: format!("HTTP {status} from {url}") }
+        }
         _ => RegistryError::Malformed { url, why: format!("HTTP {status}") },
     })
 }

@@ -133,7 +133,14 @@ impl Action for ChangeAcls {
                 false => format!("this is the last ACL on {pattern}: {condition}, every principal gains access to it"),
             }).map(Warning::effect));
         }
-        report.warnings.extend(plan.changed.iter().filter_map(|acl| warning(acl, creates)).collect::<BTreeSet<_>>().into_iter().map(Warning::effect));
+        report.warnings.extend(
+            plan.changed
+                .iter()
+                .filter_map(|acl| warning(acl, creates))
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .map(Warning::effect),
+        );
         report.risk = if creates && report.warnings.is_empty() { Risk::None } else { Risk::Destructive };
         Ok((report, shown))
     }

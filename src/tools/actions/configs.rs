@@ -10,10 +10,10 @@ pub(crate) use self::together::AlterConfigsTogether;
 use crate::command::set_and_unset;
 use crate::error::or_hint;
 use crate::journal::Step;
-use crate::{Action, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list};
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list};
 use logbus_client::Cluster;
 use logbus_grants as grants;
-use logbus_model::{SuggestedCommand, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, Warning};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::impact::{Impact, ValueChange, can_remove_records, preview, preview_controller_loggers};
 use logbus_ops::configs::{self, Change, Resource, ResourceType, Source};
@@ -82,6 +82,7 @@ impl Action for AlterConfigs {
     async fn plan(&self, Context { cluster, .. }: &Context, purpose: Purpose) -> Result<Plan> {
         let proposed = [(self.resource.clone(), self.changes.clone())];
         protection::check_configs(cluster, &proposed).await?;
+        self.check_unset_names(cluster).await?;
         if !self.needs_assessment() {
             return Ok(Plan::default());
         }
@@ -130,7 +131,9 @@ impl Action for AlterConfigs {
         impact.values.iter().for_each(|value| table.row([value.name.clone()].into_iter().chain(old_and_new(value))));
         if before.iter().flatten().any(|(_, value)| value.is_none()) {
             report.risk = Risk::Irreversible;
-            report.warnings.push(Warning::effect("this change cannot be undone, because brokers do not return secrets"));
+            report
+                .warnings
+                .push(Warning::effect("this change cannot be undone, because brokers do not return secrets"));
         }
         if impact
             .values
@@ -188,6 +191,27 @@ fn new_risk(shown: &Impact, now: &Impact) -> Option<String> {
 }
 
 impl AlterConfigs {
+    /// Refuses to unset a group config that does not exist, which brokers accept.
+    async fn check_unset_names(&self, cluster: &Cluster) -> Result<()> {
+        let unset = Vec::from_iter(self.changes.iter().filter(|(_, change)| *change == Change::Unset));
+        if self.resource.kind != ResourceType::Group || unset.is_empty() {
+            return Ok(());
+        }
+
+        let mut entries = Vec::new();
+        for described in configs::describe(cluster, std::slice::from_ref(&self.resource), false).await? {
+            entries.extend(
+                described.result.map_err(|refusal| refusal.about(format!("cannot describe {}", self.resource)))?,
+            );
+        }
+        match unset.into_iter().find(|(name, _)| !entries.iter().any(|entry| entry.name == *name)) {
+            Some((name, _)) => Err(ActionError::failed(format!("groups have no config `{name}`"))
+                .with_code(ErrorCode::InvalidConfig)
+                .with_hint("`logbus configs describe --group GROUP --all` lists their configs")),
+            None => Ok(()),
+        }
+    }
+
     fn command(&self, subcommand: &'static str) -> SuggestedCommand {
         let command = SuggestedCommand::new(subcommand);
         let option = match self.resource.kind {

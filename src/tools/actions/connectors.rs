@@ -18,7 +18,7 @@ use crate::{
 use logbus_connect::{ConnectClient, ConnectError, Connector, Restart, State, Transition, URL_CONFIG, connector_id};
 use logbus_findings::connectors::health;
 use logbus_grants::Resource;
-use logbus_model::{SuggestedCommand, plural, Warning};
+use logbus_model::{SuggestedCommand, Warning, plural};
 use logbus_text::{display, table::Table};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -116,7 +116,9 @@ impl Action for ChangeConnector {
             ConnectorChange::Transition(_) => Report::new(summary),
             ConnectorChange::Restart(restart) => self.restart_report(context, connector, restart, "would restart")?,
             ConnectorChange::Delete => Report {
-                warnings: vec![Warning::effect("the connector's config is deleted permanently, with the secrets in it")],
+                warnings: vec![Warning::effect(
+                    "the connector's config is deleted permanently, with the secrets in it",
+                )],
                 risk: Risk::Destructive,
                 confirm_with: Some(self.name.clone()),
                 ..Report::new(format!("{summary} and its config, but not its offsets"))

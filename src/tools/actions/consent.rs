@@ -74,7 +74,11 @@ pub(crate) fn refusal_of_unassessed(title: &str, worst: Risk, cause: Option<&Act
     Some(match cause {
         None => refusal(title, harm),
         // The change itself would fail for the same reason.
-        Some(cause) if cause.code.is_some() || cause.is_conflict() || cause.failure != Failure::Other => cause.clone(),
+        Some(cause)
+            if cause.code.is_some() || cause.is_conflict() || cause.is_guarded() || cause.failure != Failure::Other =>
+        {
+            cause.clone()
+        }
         Some(cause) => refusal(title, harm).with_details(vec![format!("its risks are unknown: {}", cause.message)]),
     })
 }
@@ -98,7 +102,9 @@ mod tests {
     fn only_a_permanent_change_needs_consent() {
         let is_refused = |report: Report| {
             assert!(Consent::Given.require(refusal_of("do it", &report)).is_ok());
-            Consent::Absent.require(refusal_of("do it", &report)).is_err_and(|error| error.failure == Failure::Unconfirmed)
+            Consent::Absent
+                .require(refusal_of("do it", &report))
+                .is_err_and(|error| error.failure == Failure::Unconfirmed)
         };
 
         assert!(is_refused(Report { risk: Risk::DeletesRecords, ..Report::new("") }));
@@ -111,7 +117,8 @@ mod tests {
     #[test]
     fn an_unknown_risk_counts_as_the_worst_one() {
         let slow = ActionError::failed("the cluster did not respond in time");
-        let check = |consent: Consent, worst, cause| consent.require(refusal_of_unassessed("do it", worst, Some(cause)));
+        let check =
+            |consent: Consent, worst, cause| consent.require(refusal_of_unassessed("do it", worst, Some(cause)));
 
         assert_eq!(check(Consent::Absent, Risk::DeletesRecords, &slow).unwrap_err().failure, Failure::Unconfirmed);
         assert!(check(Consent::Given, Risk::DeletesRecords, &slow).is_ok());

@@ -56,9 +56,14 @@ impl Action for AlterCredential {
         let user = &self.0;
         let mechanism = self.mechanism();
         report.warnings.extend(
-            exists.then(|| format!("the current {mechanism} password of {user} stops working, and there is no undo")).map(Warning::effect));
+            exists
+                .then(|| format!("the current {mechanism} password of {user} stops working, and there is no undo"))
+                .map(Warning::effect),
+        );
         let others = known.iter().map(|credential| credential.mechanism).filter(|name| *name != mechanism);
-        report.warnings.extend(others.map(|name| format!("the user's {name} credential keeps its own password")).map(Warning::observation));
+        report.warnings.extend(
+            others.map(|name| format!("the user's {name} credential keeps its own password")).map(Warning::observation),
+        );
         Ok((report, ()))
     }
 

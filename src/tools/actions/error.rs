@@ -121,6 +121,11 @@ impl ActionError {
         self.cause.as_deref().map(OpsError::kind).or(self.code.map(ErrorKind::of)).unwrap_or(ErrorKind::Other)
     }
 
+    /// Returns whether a guard of the profile forbids the action.
+    pub(crate) fn is_guarded(&self) -> bool {
+        matches!(self.cause.as_deref(), Some(OpsError::Client(ClientError::Guarded { .. })))
+    }
+
     /// Returns whether the action is valid, but the cluster's state does not allow it now.
     pub(crate) fn is_conflict(&self) -> bool {
         matches!(self.cause.as_deref(), Some(OpsError::Blocked { .. }))

@@ -12,7 +12,7 @@ use crate::journal::Step;
 use crate::topics::{AddPartitions, DeleteTopics};
 use crate::{Action, ActionError, BoxedAction, Context, Purpose, Report, Resources, Result, Risk, list, risks_of};
 use logbus_client::{Cluster, Topics};
-use logbus_model::{SuggestedCommand, plural, Warning};
+use logbus_model::{SuggestedCommand, Warning, plural};
 use logbus_ops::acls::Filter;
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::impact::Impact;
@@ -267,8 +267,11 @@ async fn warnings(context: &Context, changes: &[Change]) -> Vec<Warning> {
             Request::User { mechanism, wanted } if change.action != manifest::Action::Create => {
                 let mechanism = *mechanism;
                 let password = Vec::new();
-                let set =
-                    wanted.as_ref().map(|user| scram::Change::Set { mechanism, iterations: user.iterations(), password });
+                let set = wanted.as_ref().map(|user| scram::Change::Set {
+                    mechanism,
+                    iterations: user.iterations(),
+                    password,
+                });
                 let action = AlterCredential(name, set.unwrap_or(scram::Change::Delete(mechanism)));
                 warnings.extend(risks_of(context, BoxedAction::new(action)).await);
             }

@@ -10,7 +10,7 @@ use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, topics};
 use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_grants::{Privilege, Resource};
-use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, Warning, plural};
 use logbus_records::{Encoder, Part};
 use logbus_registry::Registered;
 use logbus_text::display;

@@ -90,9 +90,15 @@ impl AlterQuotas {
         let is_changed = |change: &&(String, Option<f64>)| old.is_none_or(|old| !old.contains(change));
         let (changed, same): (Vec<_>, Vec<_>) = self.changes.iter().partition(is_changed);
         let unset = same.iter().filter(|(_, value)| value.is_none());
-        report.warnings.extend(unset.map(|(name, _)| {
-            format!("{name} is not set for exactly {entity}; `logbus quotas list` shows the quotas of all entities")
-        }).map(Warning::observation));
+        report.warnings.extend(
+            unset
+                .map(|(name, _)| {
+                    format!(
+                        "{name} is not set for exactly {entity}; `logbus quotas list` shows the quotas of all entities"
+                    )
+                })
+                .map(Warning::observation),
+        );
         let names = list(changed.iter().map(|(name, _)| name.clone()));
         let unchanged = "the quotas already have these values".to_owned();
         report.add(&entity, Ok(if changed.is_empty() { unchanged } else { format!("{verb} {names} of {entity}") }));

@@ -6,7 +6,7 @@ use crate::journal::{self, Step};
 use crate::{ActionError, Result};
 use logbus_connect::Transition;
 use logbus_lag::Declaration;
-use logbus_model::{SuggestedCommand, plural, Warning};
+use logbus_model::{SuggestedCommand, Warning, plural};
 use logbus_text::table::Table;
 
 /// Maximum number of items in a [`list`].
@@ -154,7 +154,7 @@ impl Report {
     }
 
     /// Returns whether it previews a change that deletes records or cannot be undone.
-    pub(crate) fn is_permanent(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         self.has_changes && (self.risk >= Risk::Irreversible || self.confirm_with.is_some())
     }
 

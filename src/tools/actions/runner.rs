@@ -149,7 +149,12 @@ impl PreviewedChange {
         self.run_checking(context, consent, true)
     }
 
-    fn run_checking(self, context: &Context, consent: Consent, may_be_stale: bool) -> BoxFuture<'_, Result<AnyOutcome>> {
+    fn run_checking(
+        self,
+        context: &Context,
+        consent: Consent,
+        may_be_stale: bool,
+    ) -> BoxFuture<'_, Result<AnyOutcome>> {
         let PreviewedChange { action, plan, warnings, refusal, topic_ids, privilege } = self;
         Box::pin(async move {
             (context.audit)(action.title());

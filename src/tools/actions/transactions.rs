@@ -3,7 +3,7 @@
 use crate::error::or_hint;
 use crate::{Action, Context, Purpose, Report, Resources, Result, Risk};
 use logbus_client::{At, ClientError, Cluster};
-use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, Warning, plural};
 use logbus_ops::reassign::name;
 use logbus_ops::transactions::{self, AbortSpec, Described, Owner};
 use logbus_text::display;
@@ -131,7 +131,11 @@ impl AbortTransaction {
                 format!("{terminate} the transaction of {name} (producer {producer_id}, {state}) in {partitions}")
             }
             Plan::Marker(AbortSpec { producer_id, topic, partition, .. }, owner) => {
-                report.warnings.extend(partition_consequences(owner.as_ref(), &(topic.clone(), *partition)).into_iter().map(Warning::effect));
+                report.warnings.extend(
+                    partition_consequences(owner.as_ref(), &(topic.clone(), *partition))
+                        .into_iter()
+                        .map(Warning::effect),
+                );
                 format!("{abort} the transaction of producer {producer_id} starting at offset {start} in {name}")
             }
         };

@@ -15,13 +15,13 @@ use crate::topics::{CreateTopics, DeleteTopics, readers};
 use crate::{AnyAction, Context, Result};
 use logbus_client::{Cluster, Isolation, OffsetAt};
 use logbus_findings::declarations;
+use logbus_model::Warning;
 use logbus_ops::acls::Filter;
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{Change, ResourceType};
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::undo_file;
 use logbus_ops::offsets;
-use logbus_model::Warning;
 
 /// What an undo does with a part that has changed again since.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -185,7 +185,11 @@ impl Reversal {
         let origin = Origin::from_attribute(file);
         if origin.differences(&Origin::of(cluster, &origin.topics()).await?).is_empty() {
             self.is_unchecked = true;
-            self.add(RestoreOffsets { source: OffsetsSource::File(file.to_owned()), undo_file: None, is_forced: false });
+            self.add(RestoreOffsets {
+                source: OffsetsSource::File(file.to_owned()),
+                undo_file: None,
+                is_forced: false,
+            });
         } else {
             self.leave(step, "a topic of the group was recreated since, so its old offsets do not apply".to_owned());
         }

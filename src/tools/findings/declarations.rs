@@ -116,7 +116,9 @@ impl PolicyConfig {
         for result in join_all(clients.map(ConnectClient::connectors)).await {
             match result {
                 Ok(connectors) => groups.extend(paused_groups(connectors.iter().map(|each| each.in_cluster(None)))),
-                Err(error) => warn_once(&Warning::observation(format!("the group of a paused connector may look stalled: {error}"))),
+                Err(error) => warn_once(&Warning::observation(format!(
+                    "the group of a paused connector may look stalled: {error}"
+                ))),
             }
         }
         groups
@@ -188,7 +190,10 @@ impl PolicyPoller {
             };
 
             for warning in policy.warnings() {
-                warn_once(&Warning::observation(format!("cluster at {}: {warning}", cluster.config().bootstrap.join(","))));
+                warn_once(&Warning::observation(format!(
+                    "cluster at {}: {warning}",
+                    cluster.config().bootstrap.join(",")
+                )));
             }
             policy
         })

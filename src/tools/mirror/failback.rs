@@ -66,7 +66,9 @@ pub fn plan<'f>(
             let loss = records::find_loss(old, active, topic).await;
             if is_discarded(name) {
                 let loss = loss.unwrap_or_else(|error| Some(format!("cannot compare {name}: {}", with_hint(&error))));
-                warnings.extend(loss.map(|loss| Warning::effect(format!("{loss}; --discard deletes the topic all the same"))));
+                warnings.extend(
+                    loss.map(|loss| Warning::effect(format!("{loss}; --discard deletes the topic all the same"))),
+                );
             } else if let Some(loss) = loss? {
                 losses.insert(name.clone(), loss);
             }

@@ -103,7 +103,9 @@ pub fn run<'f>(
 
         let mut failover = Failover { fenced, needs_selection: !sources.is_empty(), ..describe(&selected, &notes) };
         if failover.needs_selection {
-            failover.warnings.push(Warning::observation(format!("{ambiguity}; -o wide shows the source of each topic")));
+            failover
+                .warnings
+                .push(Warning::observation(format!("{ambiguity}; -o wide shows the source of each topic")));
         }
         if !left_out.is_empty() {
             let topics = listed(&left_out);

@@ -1,10 +1,12 @@
-//! Keeps two processes from using one `--state`, with which both would send the same records.
+//! Keeps two processes from using one `--state` or `--group`, with which both would send the same records.
 
 use std::ffi::OsString;
 use std::fs::{File, TryLockError};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 
 use crate::{Result, blocked};
+use logbus_transfer::copy::{Job, Resume};
 
 /// Returns the path of a hidden file in a state directory, or beside a state file.
 pub(crate) fn hidden_file(state: &Path, is_directory: bool, suffix: &str) -> PathBuf {
@@ -39,6 +41,29 @@ impl StateLock {
             Err(TryLockError::WouldBlock) => Err(blocked(
                 format!("another process is using {}", state.display()),
                 "stop the other copy first, because both would send the same records",
+            )),
+        }
+    }
+
+    /// Keeps this machine's other processes from using the group of a job. Returns `None` without a group, or without a
+    /// temporary directory. The checkpoints then still detect a second run.
+    ///
+    /// # Errors
+    /// Fails if another process has the lock.
+    pub fn for_group(job: &Job) -> Result<Option<StateLock>> {
+        let Resume::Group(group) = &job.resume else { return Ok(None) };
+        let mut hasher = DefaultHasher::new();
+        (&job.source.config().bootstrap, group, &job.from).hash(&mut hasher);
+        let path = std::env::temp_dir().join(format!("logbus-group-{:016x}.lock", hasher.finish()));
+
+        // Another user's file can be locked, but not written.
+        let Ok(file) = File::create_new(&path).or_else(|_| File::open(&path)) else { return Ok(None) };
+        match file.try_lock() {
+            Ok(()) => Ok(Some(StateLock { path, _file: file })),
+            Err(TryLockError::Error(_)) => Ok(None),
+            Err(TryLockError::WouldBlock) => Err(blocked(
+                format!("another process is using group {group} for {}", job.from),
+                "wait until it has ended, because both would send the same records",
             )),
         }
     }

@@ -279,7 +279,9 @@ impl MirrorMaker {
             warnings.push(Warning::effect(text));
         }
         if !self.syncs_configs {
-            warnings.push(Warning::effect("MirrorMaker 2 creates missing topics and partitions even without --create-topics"));
+            warnings.push(Warning::effect(
+                "MirrorMaker 2 creates missing topics and partitions even without --create-topics",
+            ));
         }
         if self.destination.properties.get("compression.type").is_none() {
             warnings.push(Warning::effect("MirrorMaker 2 does not keep the source's codec; add -z CODEC to compress"));

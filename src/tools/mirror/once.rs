@@ -197,7 +197,9 @@ async fn note_recovery(plan: &Plan, preflight: &Preflight, finished: &Finished) 
         && let Some(on_notice) = plan.options.on_notice
     {
         // A fail back then compares all records.
-        on_notice(Notice::Warning(Warning::convenience(format!("`logbus failback` will not know of this run: {error}"))));
+        on_notice(Notice::Warning(Warning::convenience(format!(
+            "`logbus failback` will not know of this run: {error}"
+        ))));
     }
     Ok(())
 }

@@ -197,7 +197,8 @@ impl Plan {
                 let noted = names.iter().filter(|(from, to)| origin(to).is_some_and(|origin| origin.topic == *from));
                 had_standby.extend(noted.map(|(from, _)| from.clone()));
             }
-            let ordinary = pairs.iter().filter(|pair| !failed_over.contains(&pair.to) && !had_standby.contains(&pair.from));
+            let ordinary =
+                pairs.iter().filter(|pair| !failed_over.contains(&pair.to) && !had_standby.contains(&pair.from));
             let starts = ordinary.map(|pair| Start { pair, has_progress: resumed.contains(&pair.from) });
             refusals::check(self, &Vec::from_iter(starts)).await?;
 

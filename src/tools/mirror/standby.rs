@@ -203,7 +203,8 @@ pub fn follow(
             ended.sort_rows_by(|one, other| one.0.cmp(&other.0));
             let mut finished = Finished { is_refused: standby.is_refused(), ..Finished::default() };
             if !finished.is_refused {
-                finished.left_behind = standby.status.lock().shortfalls(&|name| standby.topics.borrow().contains_key(name));
+                finished.left_behind =
+                    standby.status.lock().shortfalls(&|name| standby.topics.borrow().contains_key(name));
             }
             for (name, result) in ended {
                 match result {

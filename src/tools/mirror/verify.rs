@@ -153,6 +153,11 @@ impl Verifier<'_> {
 
     async fn compare_topic(&mut self, pair: &TopicPair) -> Result<()> {
         let job = &self.plan.template;
+        if let Some(index) = job.partitions.iter().flatten().find(|index| !(0..pair.partitions as i32).contains(index))
+        {
+            return Err(OpsError::Invalid(format!("topic {} has no partition {index}", pair.from)).into());
+        }
+
         let Some(count) = pair.destination_partitions else {
             self.result.differences.push(format!("the destination lacks topic {}", pair.to));
             return Ok(());

@@ -139,6 +139,8 @@ pub async fn alter(
 
 /// Parses the value of a quota. A byte rate may be written as a size, such as `1MiB`.
 pub fn parse_value(name: &str, value: &str) -> Result<f64, String> {
-    let size = || logbus_text::display::parse_size(value).ok().filter(|_| name.ends_with("byte_rate")).map(|bytes| bytes as f64);
+    let size = || {
+        logbus_text::display::parse_size(value).ok().filter(|_| name.ends_with("byte_rate")).map(|bytes| bytes as f64)
+    };
     value.parse().ok().filter(|n: &f64| n.is_finite()).or_else(size).ok_or_else(|| format!("{value} is not a number"))
 }

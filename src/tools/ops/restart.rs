@@ -153,7 +153,8 @@ async fn assess(cluster: &Cluster, id: i32) -> Result<Assessment> {
     let mut reasons: Vec<Reason> = others.map(|who| Reason::Unanswered { who: who.to_string() }).collect();
     if !evidence.has_controller() {
         let blockers = blockers::group(&reasons, &[], 0);
-        let verdict = Verdict { broker: id, can_restart: false, reasons, replicas: 0, leads: 0, brokers: 0, untold: Vec::new() };
+        let verdict =
+            Verdict { broker: id, can_restart: false, reasons, replicas: 0, leads: 0, brokers: 0, untold: Vec::new() };
         return Ok(Assessment { verdict, blockers, failover: None });
     }
     let visibility = cluster.visibility().await?.ignoring_groups();

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use logbus_model::Warning;
 use crate::balance::{Balance, Measure, Quantity};
 use crate::draft::Draft;
 use crate::{Broker, Goal, Move, Partition, Snapshot, Status, placement};
+use logbus_model::Warning;
 use logbus_model::{format, plural};
 
 /// The number of names that a message lists.

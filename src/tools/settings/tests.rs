@@ -150,7 +150,8 @@ fn is_read_only(inputs: Inputs, current: Option<&str>) -> bool {
         ("admin", "bootstrap.servers=k1:9092"),
         ("far", "bootstrap.servers=localhost:9092 logbus.ssh=bastion logbus.read.only=true"),
     ];
-    let all = all.map(|(name, pairs)| StoredProfile { name: name.into(), properties: properties(pairs), cluster_id: None });
+    let all =
+        all.map(|(name, pairs)| StoredProfile { name: name.into(), properties: properties(pairs), cluster_id: None });
     let load = |name: Option<&str>| {
         let profile = all.iter().find(|profile| Some(profile.name.as_str()) == name.or(current));
         Ok::<_, ()>(profile.map(|profile| (profile.name.clone(), profile.properties.clone())))

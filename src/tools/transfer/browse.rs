@@ -460,6 +460,18 @@ impl Reader<'_> {
         let gaps = PageOmissions::new(self.topic, self.held, self.failed, self.cursor.skipped, is_backward);
         let records = self.merge.into_records();
         let cursor = (!is_complete).then_some(self.cursor);
-        (Page { records, cursor, has_more, missing: self.notes, warnings: Vec::new(), beyond_end, scanned, remaining }, gaps)
+        (
+            Page {
+                records,
+                cursor,
+                has_more,
+                missing: self.notes,
+                warnings: Vec::new(),
+                beyond_end,
+                scanned,
+                remaining,
+            },
+            gaps,
+        )
     }
 }

@@ -11,7 +11,7 @@ mod search;
 
 pub use self::cache::PartitionerCache;
 pub use self::inference::{KeySample, Mismatch};
-pub use self::search::partitions_with_key;
+pub use self::search::{KeyPlaces, partitions_with_key};
 
 use logbus_client::{BoxFuture, Cluster, Partitioner, Target};
 use logbus_ops::acls::Operation;
@@ -23,7 +23,9 @@ use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 /// # Errors
 /// Fails if no known partitioner explains the topic's keys.
 pub fn partitioner_of<'f>(cluster: &'f Cluster, topic: &'f str) -> BoxFuture<'f, Result<Partitioner>> {
-    Box::pin(async move { KeySample::take(cluster, topic).await.choose(None).map_err(|mismatch| refusal(mismatch, topic)) })
+    Box::pin(
+        async move { KeySample::take(cluster, topic).await.choose(None).map_err(|mismatch| refusal(mismatch, topic)) },
+    )
 }
 
 fn refusal(mismatch: Mismatch, topic: &str) -> OpsError {

@@ -26,7 +26,7 @@ pub fn parse_start(text: &str, now_ms: i64) -> Result<StartAt, String> {
         _ => match text.parse::<i64>() {
             Ok(n) if n < 0 => StartAt::BeforeEnd(n.saturating_neg()),
             Ok(n) => StartAt::Offset(n),
-            Err(_) => StartAt::Time(TimestampMs(times::parse_time(text, now_ms)?)),
+            Err(_) => StartAt::Time(TimestampMs(times::parse_cutoff_time(text, now_ms)?)),
         },
     })
 }

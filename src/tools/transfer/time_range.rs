@@ -58,7 +58,8 @@ impl TimeRange {
     /// Returns whether a record with this timestamp is in the range.
     #[inline]
     pub fn contains(self, timestamp_ms: i64) -> bool {
-        self.since_ms.is_none_or(|since| timestamp_ms >= since) && self.until_ms.is_none_or(|until| timestamp_ms < until)
+        self.since_ms.is_none_or(|since| timestamp_ms >= since)
+            && self.until_ms.is_none_or(|until| timestamp_ms < until)
     }
 }
 

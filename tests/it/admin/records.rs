@@ -97,7 +97,8 @@ fn read_all_by_rest(daemon: &AdminDaemon, topic: &str, query: &str) -> (Vec<Stri
     let mut path = format!("/v3/clusters/{id}/topics/{topic}/partitions/0/records?limit=2&{query}");
     let mut all = Vec::new();
     loop {
-        let (head, response) = exchange(daemon.authority(), "GET", &path, "", &format!("Host: {}\r\n", daemon.authority())).unwrap();
+        let (head, response) =
+            exchange(daemon.authority(), "GET", &path, "", &format!("Host: {}\r\n", daemon.authority())).unwrap();
         assert_eq!(response.status, 200, "{}", response.body);
 
         let page = response.json();

@@ -311,9 +311,7 @@ fn links_resolve_and_lead_to_all_of_confluents_resources() {
 fn the_audit_log_describes_changes_without_previews_or_content() {
     let api = Api::start();
     api.post("topics/t/records", &json!({"partition_id": 0, "value": {"data": "private"}}));
-    let reset = |to: i64, validate_only: bool| {
-        json!({"topic": "t", "to_offset": to, "create": true, "validate_only": validate_only})
-    };
+    let reset = |to: i64, validate_only: bool| json!({"topic": "t", "to_offset": to, "create": true, "validate_only": validate_only});
     let configs = json!([{"name": "retention.ms", "value": "86400000"}, {"name": "segment.ms", "operation": "DELETE"}]);
     let entity = json!([{"entity_type": "USER", "entity_name": "ann"}]);
     let quota = json!({"entity": entity, "data": [{"name": "producer_byte_rate", "value": 1024}]});

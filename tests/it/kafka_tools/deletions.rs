@@ -12,6 +12,7 @@ fn the_name_of_a_topic_is_no_pattern_in_a_deletion() {
     assert_eq!(run(&broker, "topics create x.y x-y xzy").code, 0);
 
     assert_eq!(run(&broker, "kafka-topics --delete --topic x.y").code, 0);
+    assert_eq!(run(&broker, "kafka-topics --delete --topic x.y").code, 1);
     assert_eq!(run(&broker, "kafka-topics --list").out, "x-y\nxzy\n");
 
     assert_eq!(run(&broker, "kafka-topics --delete --topic x.*").code, 0);
@@ -24,7 +25,8 @@ fn a_refused_deletion_of_records_exits_with_1() {
     assert_eq!(run(&broker, "topics create t").code, 0);
     let file = tempfile::NamedTempFile::new().unwrap();
     let delete_before = |offset: i64| {
-        std::fs::write(&file, format!(r#"{{"partitions":[{{"topic":"t","partition":0,"offset":{offset}}}]}}"#)).unwrap();
+        std::fs::write(&file, format!(r#"{{"partitions":[{{"topic":"t","partition":0,"offset":{offset}}}]}}"#))
+            .unwrap();
         run(&broker, &format!("kafka-delete-records --offset-json-file {}", file.path().display()))
     };
 

@@ -116,7 +116,9 @@ impl Cli<'_> {
         });
         assert!(wait_until(|| self.records("orders").len() == TRANSACTIONS * RECORDS_PER_TRANSACTION * 2 / 3));
         let groups = [2, 9, 20, 30, 48, 130, 252].map(|offset| {
-            self.done(&format!("groups reset-offsets at-{offset} --topic orders --to-offset {offset} --create --execute"));
+            self.done(&format!(
+                "groups reset-offsets at-{offset} --topic orders --to-offset {offset} --create --execute"
+            ));
             format!("at-{offset}")
         });
         self.done("topics trim orders --offset 7 --yes");

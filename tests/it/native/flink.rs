@@ -15,12 +15,19 @@ fn sql(broker: &Broker, configs: &str, arguments: &[&str]) -> CommandResult {
 #[test]
 fn flink_ddl_has_typed_columns_and_prints_secrets_only_on_request() {
     let broker = Broker::start();
-    for (arguments, input) in [(&["topics", "create", "a-b"][..], ""), (&["produce", "a-b"], r#"{"id":1,"n":1,"l":[1.5]}"#)] {
+    for (arguments, input) in
+        [(&["topics", "create", "a-b"][..], ""), (&["produce", "a-b"], r#"{"id":1,"n":1,"l":[1.5]}"#)]
+    {
         assert_eq!(run_with_stdin(logbus(arguments).args(["-b", &broker.bootstrap()]), input).code, 0);
     }
     let (configs, query) = ("ssl.key.password=it's", "WITH w AS (TABLE `a-b`) SELECT * FROM w");
     let hidden = sql(&broker, configs, &["--flink-ddl", "--flink-bootstrap-server", "kafka:1", query]);
-    for expected in ["TABLE `a-b` (", "`id` BIGINT,\n  `n` DECIMAL(38, 18),\n  `l` ARRAY<DOUBLE>,", "servers' = 'kafka:1'", "= '[hidden]'"] {
+    for expected in [
+        "TABLE `a-b` (",
+        "`id` BIGINT,\n  `n` DECIMAL(38, 18),\n  `l` ARRAY<DOUBLE>,",
+        "servers' = 'kafka:1'",
+        "= '[hidden]'",
+    ] {
         assert!(hidden.out.contains(expected), "{hidden:?}");
     }
     assert_eq!(hidden.out.matches("CREATE").count(), 1);

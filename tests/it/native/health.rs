@@ -203,7 +203,10 @@ fn cluster_only_fetches_neither_offsets_nor_connectors() {
     let count = rewrite_responses::<OffsetFetchRequest>(move |_| _ = counter.fetch_add(1, Ordering::Relaxed));
     let (_broker, bootstrap) = proxied_broker(&[], vec![count]);
     run_at(&bootstrap, "topics create orders");
-    assert_eq!(run_at(&bootstrap, "groups reset-offsets billing --topic orders --to-earliest --create --execute").code, 0);
+    assert_eq!(
+        run_at(&bootstrap, "groups reset-offsets billing --topic orders --to-earliest --create --execute").code,
+        0
+    );
     fetches.store(0, Ordering::Relaxed);
 
     // The broker's port speaks no HTTP, so a request for the connectors would fail.

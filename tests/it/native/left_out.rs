@@ -216,7 +216,7 @@ fn offsets_that_were_deleted_before_a_read_are_reported() {
     [copy, redrive].iter().for_each(|line| drop(exits(0, &bootstrap, &format!("{line} --limit 2"))));
     exits(0, &bootstrap, "topics trim t --offset 7 --yes");
     let deleted = "the cluster deleted 5 offsets of t-0 before they were read";
-    for (line, code) in [(copy, 1), (redrive, 0)] {
+    for (line, code) in [(copy, 1), (redrive, 4)] {
         let ran = exits(code, &bootstrap, line);
         assert!(ran.err.contains(deleted), "{line}: {}", ran.err);
     }

@@ -110,7 +110,8 @@ fn only_owned_resources_are_pruned_and_only_with_yes() {
 fn a_manifest_changes_nothing_outside_its_owns_without_force() {
     let fixture = Fixture::new();
     fixture.done("topics create ship.returns -p 2");
-    let manifest = |partitions| format!("owns: [fraud.]\ntopics: {{fraud.a: {{}}, ship.returns: {{partitions: {partitions}}}}}");
+    let manifest =
+        |partitions| format!("owns: [fraud.]\ntopics: {{fraud.a: {{}}, ship.returns: {{partitions: {partitions}}}}}");
 
     let apply = format!("apply -f {} --execute", fixture.file(&manifest(6)).display());
     let refused = fixture.run(&apply);

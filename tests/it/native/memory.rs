@@ -24,7 +24,9 @@ fn a_short_lived_command_stays_below_40_mib() {
     }
     let broker = Broker::start();
     let bootstrap = broker.bootstrap();
-    for words in ["topics create orders -p 12", "groups reset-offsets g --topic orders --to-earliest --create --execute"] {
+    for words in
+        ["topics create orders -p 12", "groups reset-offsets g --topic orders --to-earliest --create --execute"]
+    {
         let done = command_result(logbus(words.split(' ')).args(["-b", &bootstrap]).output().unwrap());
         assert_eq!(done.code, 0, "{words}: {}", done.err);
     }

@@ -56,7 +56,8 @@ fn group_lag_is_exported_in_records_and_seconds_and_under_exporter_names() {
     talk.create("orders", 1, &[]);
     let an_hour_ago = TimestampMs::now() + -3_600_000;
     (0..3).for_each(|_| drop(talk.produce("orders", 0, batch_of(b"value", an_hour_ago))));
-    let reset = ["groups", "reset-offsets", "billing", "--topic", "orders", "--to-offset", "1", "--create", "--execute"];
+    let reset =
+        ["groups", "reset-offsets", "billing", "--topic", "orders", "--to-offset", "1", "--create", "--execute"];
     let reset = logbus(reset).args(["-b", &broker.bootstrap()]).output().unwrap();
     assert!(reset.status.success(), "{}", String::from_utf8_lossy(&reset.stderr));
 

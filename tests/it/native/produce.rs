@@ -97,7 +97,8 @@ fn after_a_signal_the_accepted_records_are_delivered_and_the_exit_code_says_so()
 fn a_signal_stops_an_endless_input() {
     let site = Site::with_topics("t -p 1");
     site.expect(0, "quotas set --client-id slow producer_byte_rate=100000", "");
-    let mut child = site.start("produce t -X client.id=slow -X buffer.memory=1000 --batch-size 1000 -o json", "first\n");
+    let mut child =
+        site.start("produce t -X client.id=slow -X buffer.memory=1000 --batch-size 1000 -o json", "first\n");
     let mut stdin = child.stdin.take().unwrap();
     std::thread::spawn(move || while stdin.write_all(&b"a record\n".repeat(100)).is_ok() {});
     assert!(wait_until(|| site.read("t", "{value}").len() > 1));
@@ -128,10 +129,15 @@ fn a_key_goes_where_the_other_producers_of_its_topic_put_it() {
     for (topic, partitioner) in [("crc", Partitioner::ConsistentRandom), ("fnv", Partitioner::Fnv1aRandom)] {
         site.expect(0, &format!("produce {topic} -k : -X partitioner={partitioner}"), &keyed_lines(30));
         site.expect(0, &format!("produce {topic} -k :"), &keyed_lines(60));
-        site.refuse(&format!("produce {topic} -k : -X partitioner=murmur2"), "a:b\n", &format!("partitioner={partitioner}"));
+        site.refuse(
+            &format!("produce {topic} -k : -X partitioner=murmur2"),
+            "a:b\n",
+            &format!("partitioner={partitioner}"),
+        );
 
         let records = site.read(topic, "{key}/{partition}");
-        let is_placed = |(key, partition): (&str, &str)| partitioner.partition(Some(key.as_bytes()), 6) == partition.parse().ok();
+        let is_placed =
+            |(key, partition): (&str, &str)| partitioner.partition(Some(key.as_bytes()), 6) == partition.parse().ok();
         assert!(records.len() == 90 && records.iter().all(|record| record.split_once('/').is_some_and(is_placed)));
     }
 
@@ -148,9 +154,12 @@ fn a_tombstone_reaches_each_partition_that_has_the_key() {
         site.expect(0, &format!("produce t -p {partition} --key {key} --value v"), "");
     }
 
+    site.refuse("produce t --key mistyped --tombstone", "", "no partition of t has this key");
+    site.refuse("produce t --key gone --tombstone -p 1", "", "not in 1");
     site.expect(0, "produce t --key gone --tombstone", "");
 
-    let records = site.read("t", "json").into_iter().map(|line| serde_json::from_str::<serde_json::Value>(&line).unwrap());
+    let records =
+        site.read("t", "json").into_iter().map(|line| serde_json::from_str::<serde_json::Value>(&line).unwrap());
     let tombstones = records.filter(|record| record["value"].is_null());
     assert_eq!(Vec::from_iter(tombstones.map(|record| record["partition"].clone())), [0, 3]);
 }
@@ -170,11 +179,21 @@ fn a_replay_is_refused_before_it_misplaces_keys_or_sends_expired_records() {
     assert_eq!(site.read("empty", "{key}/{partition}"), site.read("used", "{key}/{partition}"));
 
     // The old record is beyond the first chunk of the file.
-    let line = |age_ms: i64| format!("{}\n", json!({"value": "x".repeat(1000), "timestamp": TimestampMs::now().0 - age_ms}));
+    let line =
+        |age_ms: i64| format!("{}\n", json!({"value": "x".repeat(1000), "timestamp": TimestampMs::now().0 - age_ms}));
     site.write("dump", &(line(0).repeat(300) + &line(7_200_000)));
     site.refuse("produce recent --input-format json -f dump", "", "the first is in line 301");
     site.refuse("produce recent --input-format json", &(line(0) + &line(7_200_000)), "--allow-partial");
     assert!(site.read("recent", "{offset}").is_empty());
+}
+
+#[test]
+fn a_csv_row_of_quoted_empty_fields_is_a_record() {
+    let site = Site::with_topics("t -p 1");
+
+    site.expect(0, "produce t --input-format csv --value-column note", "note\nx\n\"\"\ny\n");
+
+    assert_eq!(site.read("t", "<{value}>").len(), 3);
 }
 
 #[test]

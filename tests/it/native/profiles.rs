@@ -90,7 +90,10 @@ fn guards_follow_their_cluster_under_any_address_unless_a_writable_profile_is_na
     done(home, &format!("topics create t -b {at}"));
     let assert_blocked = |words: &str| {
         let ran = run(home, words);
-        assert!(ran.code == 1 && format!("{}{}", ran.out, ran.err).contains("blocked by profile prod"), "{words}: {ran:?}");
+        assert!(
+            ran.code == 1 && format!("{}{}", ran.out, ran.err).contains("blocked by profile prod"),
+            "{words}: {ran:?}"
+        );
     };
 
     done(home, &format!("profiles create prod -b {at} --read-only"));

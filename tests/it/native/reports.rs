@@ -171,7 +171,10 @@ fn deleting_a_busy_topic_warns_and_detects_its_recreation() {
         move || {
             while !stop.load(Relaxed) {
                 // A record for a topic that was deleted meanwhile is retried until the timeout.
-                run_with_stdin(&mut logbus(["produce", "busy", "--create", "--timeout", "2s", "-b", &bootstrap]), "x\n");
+                run_with_stdin(
+                    &mut logbus(["produce", "busy", "--create", "--timeout", "2s", "-b", &bootstrap]),
+                    "x\n",
+                );
             }
         }
     });

@@ -74,7 +74,9 @@ fn a_config_change_that_deletes_records_needs_execute() {
     assert_eq!(post(&broker, &format!("{at}/topics"), &json!({"topic_name": "t"})).0, 201);
     let record = json!({"value": {"type": "STRING", "data": "a"}});
     assert_eq!(post(&broker, &format!("{at}/topics/t/records"), &record).0, 200);
-    let set = |path: &str, value: &str| request(&broker, "PUT", &format!("{at}/{path}"), &json!({"value": value}).to_string());
+    let set = |path: &str, value: &str| {
+        request(&broker, "PUT", &format!("{at}/{path}"), &json!({"value": value}).to_string())
+    };
 
     for path in ["topics/t/configs/retention.ms", "broker-configs/log.retention.ms"] {
         let refused = set(path, "7");

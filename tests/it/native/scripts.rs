@@ -1,8 +1,10 @@
 //! What a script can rely on: the envelope of a change, patterns, and the refusal of common mistakes.
 
+use std::process::Stdio;
+
 use serde_json::{Value, json};
 
-use crate::support::harness::{Broker, CommandResult, logbus, run_with_stdin};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
 
 /// A broker with the topics `team-a`, `team-b` and `other`. Each has a record, and a group of the same name.
 struct Site {
@@ -174,4 +176,98 @@ fn a_recognized_mistake_is_refused_before_it_does_harm() {
     site.done("groups reset-offsets why? --topic other --to-latest --create --execute");
     assert_eq!(site.done("consume other --from-beginning --until end"), "other\n");
     assert_eq!(site.done("groups reset-offsets other --to-current --export"), "other,0,0\n");
+}
+
+#[test]
+fn an_empty_or_mistyped_name_does_not_exit_with_0() {
+    let site = Site::start();
+
+    for (line, code, message) in [
+        ("topics alter  --replication-factor 1", 2, "TOPIC is empty"),
+        ("redrive other --group=", 2, "--group is empty"),
+        ("partitions reassign cancel --partition otehr:0 --execute", 1, "otehr"),
+        ("partitions reassign cancel --partition other:7 --execute", 1, "other-7 does not exist"),
+        ("configs unset --group other consumer.sesion.timeout.ms", 1, "groups have no config"),
+        ("copy team-a team-b --verify --partitions 7", 2, "has no partition 7"),
+        ("backup create saved --group otehr", 4, "group otehr has no committed offsets"),
+        ("brokers throttle --rate 9MB --topic other --topic otehr", 1, "otehr"),
+    ] {
+        let result = site.run(line, "");
+        assert!(result.code == code && result.err.contains(message), "{line}: {result:?}");
+    }
+    assert_eq!(site.done("brokers throttle"), "No throttle is set.\n");
+}
+
+#[test]
+fn a_closed_pipe_neither_ends_a_change_nor_hides_an_exit_code() {
+    let site = Site::start();
+    std::fs::write(site.home.path().join("m.json"), r#"{"owns": ["team-"], "topics": {"team-a": {}}}"#).unwrap();
+    let run_closed = |line: &str| {
+        let (_, writer) = std::io::pipe().unwrap();
+        let mut command = logbus(line.split(' '));
+        command
+            .args(["-b", &site.broker.bootstrap()])
+            .current_dir(site.home.path())
+            .env("XDG_STATE_HOME", site.home.path());
+        command.stdout(writer).output().unwrap().status.code()
+    };
+
+    assert_eq!(run_closed("plan -f m.json --prune"), Some(5));
+    assert_eq!(run_closed("apply -f m.json --prune --execute"), Some(0));
+
+    assert_eq!(site.done("topics list -o name"), "other\nteam-a\n");
+}
+
+#[test]
+fn a_refusal_names_the_risks_of_both_parts_of_a_change() {
+    let site = Site::start();
+
+    let refused = site.run("topics alter other --partitions 2 --config retention.ms=1", "");
+
+    assert!(refused.code == 1 && refused.err.contains("because they can delete records"), "{refused:?}");
+    assert_eq!(site.done("consume other --until end"), "other\n");
+}
+
+#[test]
+fn an_empty_prefix_beside_others_prunes_nothing() {
+    let site = Site::start();
+    std::fs::write(site.home.path().join("m.json"), r#"{"owns": ["team-", ""], "topics": {}}"#).unwrap();
+
+    let refused = site.run("apply -f m.json --prune --execute", "");
+
+    assert!(refused.code == 1 && refused.err.contains("an empty prefix beside others"), "{refused:?}");
+}
+
+#[test]
+fn a_copy_does_not_take_over_the_group_of_a_consumer() {
+    let site = Site::start();
+    site.done("consume other --group app --from-beginning -n 1");
+
+    let refused = site.run("copy other fresh --create-topics --group app", "");
+    assert!(refused.code == 1 && refused.err.contains("has the offsets of a consumer"), "{refused:?}");
+
+    site.done("groups reset-offsets start --topic other --to-latest --create --execute");
+    site.done("copy other fresh --create-topics --group start");
+    assert_eq!(site.done("consume fresh --until end"), "");
+}
+
+#[test]
+fn a_second_redrive_is_refused_or_stops_the_first() {
+    let site = Site::start();
+    site.done("topics create dead target -p 1");
+    assert_eq!(site.run("produce dead", &"letter\n".repeat(1000)).code, 0);
+    let mut command = logbus(["redrive", "dead", "target", "--rate", "5", "-b", &site.broker.bootstrap()]);
+    let mut first = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    site.done("consume target --from-beginning -n 1");
+
+    let refused = site.run("redrive dead target", "");
+    assert!(refused.code == 1 && refused.err.contains("another process is using group"), "{refused:?}");
+
+    // Another machine has its own temporary directory. The first run could overwrite a single commit unseen.
+    while first.try_wait().unwrap().is_none() {
+        let mut other = logbus(["redrive", "dead", "target", "--limit", "1", "-b", &site.broker.bootstrap()]);
+        other.env("TMPDIR", site.home.path()).output().unwrap();
+    }
+    let first = command_result(first.wait_with_output().unwrap());
+    assert!(first.code == 1 && first.err.contains("another run has changed the progress"), "{first:?}");
 }

@@ -147,7 +147,8 @@ fn offsets_read_back_from_kafkas_export_and_from_a_spreadsheet() {
     let bootstrap = broker.bootstrap();
     assert_eq!(run_with_stdin(&mut logbus(["produce", "t", "-b", &bootstrap]), &"x\n".repeat(9)).code, 0);
     for group in [GROUP, "other"] {
-        let words = ["groups", "reset-offsets", group, "--topic", "t", "--to-offset", "5", "--create", "--execute", "--backup"];
+        let words =
+            ["groups", "reset-offsets", group, "--topic", "t", "--to-offset", "5", "--create", "--execute", "--backup"];
         let backup = folder.path().join(format!("{}.json", group.len())).display().to_string();
         let all: Vec<&str> = words.into_iter().chain([backup.as_str()]).collect();
         let moved = command_result(logbus(all).env("LOGBUS_BOOTSTRAP_SERVER", &bootstrap).output().unwrap());

@@ -117,7 +117,7 @@ fn reports_an_offset_or_a_time_beyond_the_end() {
 
     go_to("1700000000000", "1 found in 1 record");
 
-    let screen = go_to("2999-01-01", "2999-01-01 is beyond the end");
+    let screen = go_to("2999-01-01T00:00Z", "2999-01-01T00:00Z is beyond the end");
     assert!(screen.contains("is in the future"), "{screen}");
 }
 

@@ -187,8 +187,9 @@ def write_files(directory: Path, names: Names, rng: Random) -> None:
     (directory / "offsets.csv").write_text("".join(f"{name},{index},{offset}\n" for name in topics for index in (0, 1)))
     configs = dict(config.split("=") for config in rng.sample(CONFIGS[1:], 1))
     wanted = {"partitions": rng.choice([2, 2, 60]), "configs": configs}
+    prefixes = [rng.choice(["", "__", "spare"]), "fresh", *(topics if rng.random() < 0.7 else [])]
     manifest: dict[str, object] = {
-        "owns": [rng.choice(["", "__", "spare"]), "fresh", *(topics if rng.random() < 0.7 else [])],
+        "owns": prefixes if all(prefixes) else [""],
         "topics": {"fresh": {"partitions": 1}} | dict.fromkeys(topics, wanted),
     }
     if rng.random() < 0.5:

@@ -191,6 +191,12 @@ ALLOWED = [
 ]
 ALLOWED = [(re.compile(pattern), reason) for pattern, reason in ALLOWED]
 
+# Cases in which ours prints the same, but exits with 1 where Kafka's exits with 0, and what their output must show then.
+STRICTER = [
+    (r"^kafka-delete-records ", r"\terror: ", "a refused deletion exits with 1"),
+    (r"^kafka-(consumer|share|streams)-groups .*--delete", r"Error|could not be deleted|Failed to delete", "a refused deletion exits with 1"),
+]
+
 # Cases whose answer tells of one cluster: its ids, its directories and the order that Java's hashes give them, or where
 # records happened to go; or of a tool that is killed in the middle of what it says. They are run, but compared live alone.
 OF_ONE_CLUSTER = re.compile(
@@ -440,6 +446,13 @@ class Comparison:
             if options.show:
                 print(f"same  {line}")
             return
+        (*kafka_text, kafka_code), (*our_text, our_code) = answers
+        for pattern, failure, reason in STRICTER if (kafka_text, kafka_code, our_code) == (our_text, 0, 1) else []:
+            if re.search(pattern, line) and re.search(failure, "\n".join(our_text)):
+                self.recorded.append(Stored.written(line, answers[0]))
+                self.allowed += 1
+                used[reason] += 1
+                return
         for pattern, reason in ALLOWED:
             if pattern.search(line):
                 self.allowed += 1

@@ -45,7 +45,13 @@ impl CachedData {
     }
 
     fn with_monitor(client: Cluster, monitor: Arc<Monitor>) -> CachedData {
-        CachedData { client, monitor, evidence: EvidenceCache::default(), partitioners: PartitionerCache::default(), scopes: Mutex::default() }
+        CachedData {
+            client,
+            monitor,
+            evidence: EvidenceCache::default(),
+            partitioners: PartitionerCache::default(),
+            scopes: Mutex::default(),
+        }
     }
 
     pub(super) fn scope(&self, grants: &Grants) -> Arc<Scope> {

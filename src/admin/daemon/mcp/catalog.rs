@@ -174,7 +174,9 @@ const TOOLS: &[Tool] = &[
             Parameter::required("topic", Text, "The topic's name."),
             Parameter::optional("partition", Integer(0, MAX_ID), "The partition. The default is all."),
             Parameter::optional("from", Text, "newest (the default), earliest, an offset, or a time such as -1h."),
-            Parameter::optional("search", Text, 
+            Parameter::optional(
+                "search",
+                Text,
                 "Words that must all match: text, key:K, a comparison such as amount>490, or until:TIME. \
                 read:uncommitted includes open and aborted transactions.",
             ),

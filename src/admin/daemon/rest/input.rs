@@ -155,7 +155,9 @@ fn check_no_body(body: &[u8]) -> ApiResult<()> {
     let fields: Option<Map<String, Value>> =
         serde_json::from_slice(body).map_err(|_| Problem::bad_request("this operation takes no request body"))?;
     match fields.iter().flat_map(Map::keys).next() {
-        Some(name) => Err(Problem::bad_request(format!("unknown field `{name}`: this operation takes no request body"))),
+        Some(name) => {
+            Err(Problem::bad_request(format!("unknown field `{name}`: this operation takes no request body")))
+        }
         None => Ok(()),
     }
 }
@@ -187,7 +189,9 @@ impl<'de> Deserializer<'de> for FieldNames<'_> {
 }
 
 /// Reads null as the default. Generated clients send it for a field that is not set.
-pub(super) fn null_as_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(from: D) -> Result<T, D::Error> {
+pub(super) fn null_as_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
+    from: D,
+) -> Result<T, D::Error> {
     Ok(Option::deserialize(from)?.unwrap_or_default())
 }
 

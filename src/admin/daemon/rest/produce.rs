@@ -143,7 +143,11 @@ fn audit_outcome(outcomes: &[ApiResult<Receipt>]) -> Extension<Outcome> {
 }
 
 /// Returns the partitioner of the topic's other producers, if a record needs it. If it is unknown, those records fail.
-async fn partitioner(state: &ClusterContext, topic: &str, records: &mut [ApiResult<DecodedRecord>]) -> Option<Partitioner> {
+async fn partitioner(
+    state: &ClusterContext,
+    topic: &str,
+    records: &mut [ApiResult<DecodedRecord>],
+) -> Option<Partitioner> {
     let is_placed_by_key =
         |record: &ApiResult<DecodedRecord>| matches!(record, Ok(DecodedRecord { partition: None, key: Some(_), .. }));
     if !records.iter().any(is_placed_by_key) {
@@ -266,5 +270,6 @@ pub(crate) async fn produce(
     };
     let outcome = audit_outcome(&outcomes);
     let partial = evidence::partial(status.is_success() && outcomes.iter().any(Result::is_err));
-    Ok((status, json, partial, outcome, outcomes.into_iter().map(receipt_line).collect::<Vec<_>>().concat()).into_response())
+    Ok((status, json, partial, outcome, outcomes.into_iter().map(receipt_line).collect::<Vec<_>>().concat())
+        .into_response())
 }

@@ -61,7 +61,7 @@ pub(crate) struct RecordsQuery {
 impl RecordsQuery {
     fn selection(&self, isolation: Isolation, now_ms: i64) -> Result<Selection, String> {
         let time = |text: &Option<String>| text.as_deref().map(|text| parse_time(text, now_ms)).transpose();
-        let since = time(&self.since)?;
+        let since = self.since.as_deref().map(|text| logbus_ops::times::parse_cutoff_time(text, now_ms)).transpose()?;
         let from = self.from.as_deref().filter(|from| !from.is_empty());
         let from = match from.map(|text| read::parse_start(text, now_ms)).transpose()? {
             Some(from) => from,
@@ -320,7 +320,8 @@ async fn read(
     find_partition(&topic, path.partition_id)?;
     let at = (path.topic_name.clone(), path.partition_id);
     let read =
-        read::read_within(&state.cluster, &at, selection, Bounds { records, bytes: MAX_BYTES, time: READ_TIMEOUT }).await;
+        read::read_within(&state.cluster, &at, selection, Bounds { records, bytes: MAX_BYTES, time: READ_TIMEOUT })
+            .await;
     Ok((partition_place(&cluster, &at.0, at.1), read))
 }
 
@@ -384,7 +385,11 @@ pub(crate) async fn get_record(
     let records = match read {
         Err(OpsError::Client(e)) if e.code() == Some(ErrorCode::OffsetOutOfRange) => Vec::new(),
         Ok(read) if read.next == offset && offset < read.end => {
-            return Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, 50401, "the leader did not return the record in time"));
+            return Err(Problem::new(
+                StatusCode::GATEWAY_TIMEOUT,
+                50401,
+                "the leader did not return the record in time",
+            ));
         }
         read => read?.records,
     };

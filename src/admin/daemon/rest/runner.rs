@@ -12,7 +12,7 @@ use super::evidence;
 use crate::access::audit::AuditNote;
 use crate::clusters::Caller;
 use crate::error::{ApiResult, Problem, one_line};
-use logbus_actions::{Action, Context, Report, preview_or_run, Consent, Mode};
+use logbus_actions::{Action, Consent, Context, Mode, Report, preview_or_run};
 
 /// Maximum number and length of `Warning` headers. Proxies reject responses with large headers.
 const MAX_WARNINGS: usize = 4;
@@ -62,8 +62,12 @@ impl Runner {
     }
 
     fn note_warnings(&self, report: &Report) {
-        let warnings =
-            report.problems.iter().chain(&report.denied).map(one_line).chain(report.warnings.iter().map(ToString::to_string));
+        let warnings = report
+            .problems
+            .iter()
+            .chain(&report.denied)
+            .map(one_line)
+            .chain(report.warnings.iter().map(ToString::to_string));
         let shorten = |text: String| text.replace("\n ", "").chars().take(MAX_WARNING_CHARS).collect();
 
         let mut notes = self.notes.lock();

@@ -234,7 +234,8 @@ pub(crate) async fn list_topics(
 ) -> ApiResult<Json<Collection<TopicData>>> {
     let (Path(path), Query(query)) = (path?, query?);
     let (cluster, metadata) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::All).await?;
-    let mut topics: Vec<_> = metadata.topics.values().map(|t| topic_resource(&cluster, cluster_id_of(&path), t)).collect();
+    let mut topics: Vec<_> =
+        metadata.topics.values().map(|t| topic_resource(&cluster, cluster_id_of(&path), t)).collect();
 
     if query.include_authorized_operations == Some(true) {
         add_authorized_operations(&state, &mut topics).await?;

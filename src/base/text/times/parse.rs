@@ -39,6 +39,11 @@ pub(super) fn lacks_zone(text: &str) -> bool {
     Parts::of(text).is_some_and(|parts| parts.offset.is_none() && parts.zone_name.is_none())
 }
 
+/// Returns whether a text is in the form of Kafka's logs or Kibana, which show local time without its zone.
+pub(super) fn is_pasted_local_time(text: &str) -> bool {
+    (text.starts_with('[') || text.contains(" @ ")) && lacks_zone(text)
+}
+
 /// Parses a date, a time of day or both, with an optional zone.
 pub(super) fn calendar_time(text: &str, now_ms: i64) -> Option<i64> {
     let parts = Parts::of(text)?;
@@ -77,13 +82,17 @@ fn set<T>(part: &mut Option<T>, value: T) -> Option<()> {
 impl<'a> Parts<'a> {
     fn of(text: &'a str) -> Option<Parts<'a>> {
         // Kafka's logs put the whole time in brackets, and Java only its zone.
-        let text = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+        let (bracketed, text) = text.strip_prefix('[').and_then(|rest| rest.split_once(']')).unwrap_or(("", text));
         let (text, zone_name) = match text.strip_suffix(']') {
             Some(rest) => rest.split_once('[').map(|(text, name)| (text, Some(name)))?,
             None => (text, None),
         };
+
         let mut parts = Parts { zone_name, ..Parts::default() };
-        text.split_whitespace().try_for_each(|word| parts.add(word.trim_end_matches(',')))?;
+        bracketed
+            .split_whitespace()
+            .chain(text.split_whitespace())
+            .try_for_each(|word| parts.add(word.trim_end_matches(',')))?;
         Some(parts)
     }
 

@@ -202,16 +202,7 @@ struct Run {
 impl Run {
     fn new(plan: Plan, max_block: Duration, producer: Producer, interrupt: Interrupt) -> Run {
         let stats = Stats::new(plan.records, plan.interval, false);
-        Run {
-            plan,
-            max_block,
-            producer,
-            stats,
-            steady: None,
-            in_flight: HashMap::new(),
-            failed: false,
-            interrupt,
-        }
+        Run { plan, max_block, producer, stats, steady: None, in_flight: HashMap::new(), failed: false, interrupt }
     }
 
     async fn run(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {

@@ -12,8 +12,8 @@ use logbus_kafka_common::java::datetime::parse_datetime;
 use logbus_kafka_common::java::{parse_duration, partition_map_order};
 use logbus_kafka_common::report;
 use logbus_model::{TimestampMs, Warning};
-use logbus_ops::groups::{OffsetRows, offsets_file};
 use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
+use logbus_ops::groups::{OffsetRows, offsets_file};
 use logbus_ops::{OpsError, csv};
 
 /// Maximum number of characters of a field that Jackson quotes.

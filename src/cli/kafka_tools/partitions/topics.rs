@@ -419,10 +419,10 @@ async fn matching_topics(cluster: &Cluster, options: &Options) -> Result<Vec<Str
     let mut names: Vec<String> = shown.map(|topic| topic.name).collect();
 
     // As a pattern, `x.y` also matches `x-y`. A change must not reach topics that the user did not mean.
-    if let Some(name) = options.value("topic")?.filter(|name| names.iter().any(|other| other == name))
+    if let Some(name) = options.value("topic")?.filter(|name| TopicName::new(name).is_ok())
         && (options.has("delete") || options.has("alter"))
     {
-        return Ok(vec![name.to_owned()]);
+        names.retain(|other| other == name);
     }
     names.sort_rows();
     Ok(names)

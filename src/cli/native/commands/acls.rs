@@ -12,8 +12,8 @@ use crate::actions::{print_lines, print_notes};
 use crate::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::{Context, Mode};
 use logbus_actions::acls::{AclChange, ChangeAcls, line, parse_principal, table};
+use logbus_actions::{Context, Mode};
 use logbus_ops::acls::{Acl, CLUSTER_NAME, Pattern, PatternType, ResourceType};
 use logbus_ops::cluster::Side;
 
@@ -91,12 +91,7 @@ fn names(found: &[Acl]) -> Vec<String> {
 }
 
 /// Makes or previews a change, and prints it.
-fn change(
-    (context, side): (Context, Side),
-    output: &Output,
-    change: AclChange,
-    mode: Mode,
-) -> Result<Exit, CliError> {
+fn change((context, side): (Context, Side), output: &Output, change: AclChange, mode: Mode) -> Result<Exit, CliError> {
     output.validate(&[(); 0], |_, _| table(&[]))?;
     let (kind, apply_hint) = match (&change, mode == Mode::Preview) {
         (AclChange::Create(_), true) => ("acls_to_add", Some("leave out --dry-run to add")),

@@ -24,8 +24,8 @@ pub(crate) use self::failover::FailoverArgs;
 pub(crate) use self::recover::RecoverArgs;
 pub(crate) use self::redrive::RedriveArgs;
 use crate::connection::block_on;
-use crate::error::{CliError, Exit};
 use crate::display;
+use crate::error::{CliError, Exit};
 use logbus_cli_common::interrupt::Interrupt;
 use logbus_mirror::{Plan, Preflight, copy_once};
 use logbus_ops::OpsError;
@@ -147,7 +147,7 @@ impl CopyArgs {
             let groups = groups.join(", ");
             note!("note: the copy would also commit the translated offsets of the groups that match {groups}");
         }
-        let _lock = self.common.lock(plan.has_pattern())?;
+        let _lock = self.common.lock(&plan.template, plan.has_pattern())?;
         let interrupt = Interrupt::listen()?;
         let (preflight, finished) = block_on(async {
             let listener = metrics::bind(self.metrics_listener.as_deref()).await?;

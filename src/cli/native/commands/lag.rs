@@ -370,7 +370,11 @@ fn print_next(next: &str) {
 fn print_forecasts(expiring: &[ExpiringBacklog]) {
     const MAX_SHOWN: usize = 5;
     for Finding { cause, effects, next, .. } in expiring.iter().take(MAX_SHOWN).map(ExpiringBacklog::finding) {
-        crate::note::warning(&logbus_model::Warning::observation(format!("{}:\n  {}", cell(&cause), effects.join(", "))));
+        crate::note::warning(&logbus_model::Warning::observation(format!(
+            "{}:\n  {}",
+            cell(&cause),
+            effects.join(", ")
+        )));
         print_next(&next);
     }
     if expiring.len() > MAX_SHOWN {

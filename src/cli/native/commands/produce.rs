@@ -87,7 +87,7 @@ pub(crate) struct Args {
     /// Required acknowledgments: all, 1 or 0
     #[arg(long, value_name = "ACKS")]
     acks: Option<String>,
-    /// Use -X partitioner or the partitions of JSON lines, even if the topic's keys are placed differently
+    /// Send even if the topic's keys are placed differently, or if --tombstone does not find its key
     #[arg(long)]
     force: bool,
     /// Send JSON lines even if they are so old that the topic's retention may delete them at once
@@ -114,7 +114,9 @@ fn parse_short_separator(text: &str) -> Result<String, String> {
     match text {
         "" => Err("the separator is empty".to_owned()),
         _ if text == "\\t" || !text.contains(char::is_alphanumeric) => Ok(text.to_owned()),
-        _ => Err(format!("-k takes a separator; use --key {word} for a key, or --key-separator {word} to split lines there")),
+        _ => Err(format!(
+            "-k takes a separator; use --key {word} for a key, or --key-separator {word} to split lines there"
+        )),
     }
 }
 
@@ -148,7 +150,8 @@ impl Args {
     fn check_format(&self) -> Result<(), CliError> {
         let format = self.input_format.unwrap_or(InputFormat::Text);
         let is_only_for_text = self.key_separator.is_some() || self.one_record || self.value.is_some();
-        let is_csv_file = self.file.as_deref().and_then(Path::extension).is_some_and(|it| it.eq_ignore_ascii_case("csv"));
+        let is_csv_file =
+            self.file.as_deref().and_then(Path::extension).is_some_and(|it| it.eq_ignore_ascii_case("csv"));
 
         if format != InputFormat::Text && is_only_for_text {
             Err(CliError::usage("--key-separator, --one-record and --value apply only to --input-format text"))
@@ -204,7 +207,11 @@ impl Args {
 
         let name = self.file.as_deref().unwrap_or(Path::new("stdin"));
         let input = lines::open(self.file.as_deref()).map_err(|error| CliError::file("open", name, &error))?;
-        Ok(if self.one_record { Records::Value(one_record::read(input, name, max_request_size)?) } else { Records::Input(input) })
+        Ok(if self.one_record {
+            Records::Value(one_record::read(input, name, max_request_size)?)
+        } else {
+            Records::Input(input)
+        })
     }
 
     fn lines(&self) -> Lines {
@@ -247,7 +254,8 @@ impl Args {
         if !exists {
             self.create_topic(&cluster, &mut producer).await?;
         }
-        let partitions = if self.tombstone { self.tombstone_partitions(&cluster, &encoders).await? } else { Vec::new() };
+        let partitions =
+            if self.tombstone { self.tombstone_partitions(&cluster, &encoders).await? } else { Vec::new() };
 
         // Until here a signal ends the process, which has sent nothing.
         let interrupt = Interrupt::listen()?;

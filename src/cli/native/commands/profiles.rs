@@ -9,12 +9,12 @@ mod show;
 
 use clap::Subcommand;
 
-use crate::note;
 use crate::connection::env_var;
 use crate::error::{CliError, Exit};
+use crate::note;
 use crate::output::print_out;
-use logbus_model::Warning;
 use logbus_machine::profiles::{ProfileError, Profiles};
+use logbus_model::Warning;
 use logbus_settings::{BOOTSTRAP_VARIABLE, PROFILE_VARIABLE};
 
 /// Subcommands of `logbus profiles`.
@@ -79,7 +79,9 @@ impl UseArgs {
             (name, Some(variable)) => {
                 print_out(&format!("the default profile is now {}\n", name.as_deref().unwrap_or("unset")))?;
                 if name != in_effect(&Profiles::of_user()?)? {
-                    note::warning(&Warning::observation(format!("{variable} selects the cluster in this shell, so that has no effect here")));
+                    note::warning(&Warning::observation(format!(
+                        "{variable} selects the cluster in this shell, so that has no effect here"
+                    )));
                     note!("hint: run `unset {variable}`");
                 }
             }

@@ -269,7 +269,8 @@ impl Args {
 
 /// Prints what is wrong with a frame's cluster, and returns the exit code that `health` has for that.
 fn report(tui::Outcome { failures, missing }: tui::Outcome) -> Exit {
-    let print = |text: String, next: &str| CliError::failed(text).with_hint(format!("run `{next}` for details")).print();
+    let print =
+        |text: String, next: &str| CliError::failed(text).with_hint(format!("run `{next}` for details")).print();
 
     // A failure that hides data is among the missing data too.
     for failure in failures.iter().filter(|failure| !failure.hides_data()) {

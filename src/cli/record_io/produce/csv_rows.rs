@@ -67,13 +67,19 @@ pub(super) fn check(file: &File, options: &CsvOptions, interrupt: &Interrupt) ->
 }
 
 /// Calls `visit` for each row, until it returns `false`.
-fn for_each(source: &mut dyn Read, options: &CsvOptions, visit: &mut dyn FnMut(Row) -> bool) -> Result<(), ActionError> {
+fn for_each(
+    source: &mut dyn Read,
+    options: &CsvOptions,
+    visit: &mut dyn FnMut(Row) -> bool,
+) -> Result<(), ActionError> {
     let mut text = lines::decoded(source);
     let head = read_head(&mut text, options.max_row_bytes).map_err(|error| ActionError::io(&error))?;
     let mut builder = csv::ReaderBuilder::new();
     builder.has_headers(false).flexible(true).delimiter(detect_separator(&head));
-    let source = Unparsed { source: Cursor::new(head).chain(text), bytes: VecDeque::new(), limit: options.max_row_bytes };
-    let mut rows = Rows { reader: builder.from_reader(source), line: 1, parsed_bytes: 0, is_after_cr: false };
+    let source =
+        Unparsed { source: Cursor::new(head).chain(text), bytes: VecDeque::new(), limit: options.max_row_bytes };
+    let mut rows =
+        Rows { reader: builder.from_reader(source), line: 1, parsed_bytes: 0, is_after_cr: false, blank_rows: 0 };
 
     let mut fields = csv::StringRecord::new();
     let Some(lines) = rows.next(&mut fields)? else { return Ok(()) };
@@ -83,6 +89,10 @@ fn for_each(source: &mut dyn Read, options: &CsvOptions, visit: &mut dyn FnMut(R
         if !visit(header.row(&fields, lines, options)?) {
             break;
         }
+    }
+
+    if let Some(note) = options.note.filter(|_| rows.blank_rows > 0) {
+        note(format_args!("note: skipped {} with only separators", plural(rows.blank_rows, "blank row")));
     }
     Ok(())
 }
@@ -137,16 +147,18 @@ struct Rows<R> {
     line: u64,
     parsed_bytes: u64,
     is_after_cr: bool,
+    /// The number of rows that had only separators.
+    blank_rows: usize,
 }
 
 impl<R: Read> Rows<R> {
-    /// Reads the next row that has any text, and returns its lines.
+    /// Reads the next row that is not blank, and returns its lines.
     fn next(&mut self, fields: &mut csv::StringRecord) -> Result<Option<Range<u64>>, ActionError> {
         loop {
             let read = self.reader.read_record(fields);
-            let (lines, has_odd_quotes, is_ended) = self.take_row();
+            let (lines, quotes, is_ended) = self.take_row();
             // A single quote in a complete line is text, such as an inch sign.
-            let has_open_quote = has_odd_quotes && (!is_ended || fields.as_slice().contains(['\r', '\n']));
+            let has_open_quote = quotes % 2 == 1 && (!is_ended || fields.as_slice().contains(['\r', '\n']));
             let invalid = |why: &str| ActionError::failed(format!("line {}: {why}", lines.start));
 
             match read {
@@ -154,7 +166,10 @@ impl<R: Read> Rows<R> {
                 Ok(true) if has_open_quote => {
                     return Err(invalid("a quote is not closed").with_hint("write a quote inside a field as \"\""));
                 }
-                Ok(true) if fields.as_slice().trim().is_empty() => {}
+                // Spreadsheets write their blank rows as bare separators.
+                Ok(true) if quotes == 0 && fields.as_slice().trim().is_empty() => {
+                    self.blank_rows += usize::from(fields.len() > 1);
+                }
                 Ok(true) => return Ok(Some(lines)),
                 Err(error) => {
                     return Err(match error.kind() {
@@ -166,14 +181,14 @@ impl<R: Read> Rows<R> {
         }
     }
 
-    /// Returns the lines of the row that was just parsed, whether it has an odd number of quotes, and whether it ends
+    /// Returns the lines of the row that was just parsed, its number of quotes, and whether it ends
     /// with a line ending.
-    fn take_row(&mut self) -> (Range<u64>, bool, bool) {
+    fn take_row(&mut self) -> (Range<u64>, usize, bool) {
         let end = self.reader.position().byte();
         let len = (end - std::mem::replace(&mut self.parsed_bytes, end)) as usize;
 
         let mut lines: Option<Range<u64>> = None;
-        let mut is_quoted = false;
+        let mut quotes = 0;
         let mut is_ended = false;
         for byte in self.reader.get_mut().bytes.drain(..len) {
             is_ended = matches!(byte, b'\r' | b'\n');
@@ -182,10 +197,10 @@ impl<R: Read> Rows<R> {
             }
             self.line += u64::from(byte == b'\r' || byte == b'\n' && !self.is_after_cr);
             self.is_after_cr = byte == b'\r';
-            is_quoted ^= byte == b'"';
+            quotes += usize::from(byte == b'"');
         }
 
-        (lines.unwrap_or(self.line..self.line + 1), is_quoted, is_ended)
+        (lines.unwrap_or(self.line..self.line + 1), quotes, is_ended)
     }
 }
 
@@ -238,19 +253,28 @@ impl Header {
         };
         let column = |name: &&str| Column {
             name: (*name).to_owned(),
-            data_type: typed.iter().find(|field| field.name == *name).map_or(DataType::String, |it| it.data_type.clone()),
+            data_type: typed
+                .iter()
+                .find(|field| field.name == *name)
+                .map_or(DataType::String, |it| it.data_type.clone()),
         };
         Ok(Header { columns: names.iter().map(column).collect(), key, value })
     }
 
     fn row(&self, fields: &csv::StringRecord, lines: Range<u64>, options: &CsvOptions) -> Result<Row, ActionError> {
         let is_named = |index: usize| self.columns.get(index).is_some_and(|column| !column.name.is_empty());
-        let has_extra = fields.iter().enumerate().any(|(index, text)| !text.is_empty() && !is_named(index));
-        if has_extra || (fields.len()..self.columns.len()).any(is_named) {
+        let extra = fields.iter().enumerate().position(|(index, text)| !text.is_empty() && !is_named(index));
+        if let Some(index) = extra.filter(|_| fields.len() == self.columns.len()) {
+            let message = format!("line {} has a value in column {}, which has no name", lines.start, index + 1);
+            return Err(ActionError::failed(message).with_hint("name that column in the header row, or remove it"));
+        }
+        if extra.is_some() || (fields.len()..self.columns.len()).any(is_named) {
             let named = plural((0..self.columns.len()).filter(|&index| is_named(index)).count(), "column");
             let found = plural(fields.len(), "field");
             return Err(ActionError::failed(format!("line {} has {found}, but the header names {named}", lines.start))
-                .with_hint(format!("start with the header row, and quote fields that contain the separator; {TEXT_HINT}")));
+                .with_hint(format!(
+                    "start with the header row, and quote fields that contain the separator; {TEXT_HINT}"
+                )));
         }
 
         let field = |index: usize| fields.get(index).filter(|text| options.null.as_deref() != Some(*text));

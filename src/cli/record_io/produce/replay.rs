@@ -155,7 +155,8 @@ impl<'a> ReplayCheck<'a> {
         }
 
         let fact = if let Some(used) = KeySample::take(&to.cluster, topic).await.evident() {
-            let is_misplaced = |(key, partition): &&(Vec<u8>, i32)| used.partition(Some(key), count) != Some(*partition);
+            let is_misplaced =
+                |(key, partition): &&(Vec<u8>, i32)| used.partition(Some(key), count) != Some(*partition);
             // By chance, another placement agrees on at most half of the keys.
             let is_other_placement = kept.iter().filter(is_misplaced).count() * 3 > kept.len();
             is_other_placement.then(|| format!("the producers of topic {topic} send their keys to other partitions"))

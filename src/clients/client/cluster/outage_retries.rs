@@ -10,8 +10,8 @@ use super::Cluster;
 use crate::metadata::{Broker, Metadata, Topics};
 use crate::security::TlsFailure;
 use crate::warning::warn_once;
-use logbus_model::Warning;
 use crate::{BoxFuture, ClientError, Connection, Properties, Result};
+use logbus_model::Warning;
 
 /// The config with which the Kafka-named tools select [`OutagePolicy`]. It is not meant for users.
 const POLICY_CONFIG: &str = "internal.outage.policy";
@@ -150,7 +150,10 @@ impl Cluster {
         static HAS_WARNED: AtomicBool = AtomicBool::new(false);
         let config = self.config();
         if config.network().outage_policy == OutagePolicy::Retry && !HAS_WARNED.swap(true, Ordering::Relaxed) {
-            warn_once(&Warning::retry(format!("{cause}; waiting for up to {}", humantime::format_duration(config.api_timeout))));
+            warn_once(&Warning::retry(format!(
+                "{cause}; waiting for up to {}",
+                humantime::format_duration(config.api_timeout)
+            )));
         }
     }
 

@@ -2,9 +2,9 @@
 
 use super::{Connection, api_versions_request};
 use crate::warning::warn_once;
-use logbus_model::Warning;
 use crate::{ClientError, Result};
 use logbus_model::ErrorCode;
+use logbus_model::Warning;
 use logbus_wire::messages::api_versions::ApiVersionsRequest;
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 

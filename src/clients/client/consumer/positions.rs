@@ -138,7 +138,8 @@ impl Consumer {
     /// block the others.
     pub(super) async fn resolve_start_offsets(&mut self) -> Result<()> {
         let read = self.positions.iter().filter(|(_, position)| position.start.is_some() && !position.is_paused);
-        let unknown: Vec<(At, StartAt)> = read.filter_map(|(at, position)| Some((at.clone(), position.start?))).collect();
+        let unknown: Vec<(At, StartAt)> =
+            read.filter_map(|(at, position)| Some((at.clone(), position.start?))).collect();
         if unknown.is_empty() {
             self.next_offset_lookup = None;
         }

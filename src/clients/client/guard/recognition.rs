@@ -132,7 +132,8 @@ impl Recognition {
         }
 
         let (Some(remember), Some(cluster_id)) = (self.remember, cluster_id) else { return };
-        for candidate in self.candidates.iter().filter(|candidate| candidate.cluster_id.as_deref() != Some(cluster_id)) {
+        for candidate in self.candidates.iter().filter(|candidate| candidate.cluster_id.as_deref() != Some(cluster_id))
+        {
             // Any of the bootstrap servers may have responded.
             if self.bootstrap.iter().all(|server| candidate.has_any(std::slice::from_ref(server))) {
                 remember(&candidate.name, cluster_id);

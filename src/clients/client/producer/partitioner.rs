@@ -126,6 +126,9 @@ mod tests {
         };
 
         assert_eq!(spreading(Some(b"")), ["consistent_random", "random"]);
-        assert_eq!(spreading(None), ["murmur2_random", "consistent_random", "fnv1a_random", "fnv1a_reference", "random"]);
+        assert_eq!(
+            spreading(None),
+            ["murmur2_random", "consistent_random", "fnv1a_random", "fnv1a_reference", "random"]
+        );
     }
 }

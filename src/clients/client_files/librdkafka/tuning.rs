@@ -61,7 +61,9 @@ const PARTITIONER: &str = "partitioner";
 const LEVEL: &str = "compression.level";
 
 fn is_listed(key: &str) -> bool {
-    [LEVEL, PARTITIONER].contains(&key) || INTERNAL.contains(&key) || RENAMED.iter().chain(&IGNORED).any(|(name, _)| *name == key)
+    [LEVEL, PARTITIONER].contains(&key)
+        || INTERNAL.contains(&key)
+        || RENAMED.iter().chain(&IGNORED).any(|(name, _)| *name == key)
 }
 
 /// Returns the name of a config without the `topic.` that kcat allows before it.

@@ -236,7 +236,10 @@ impl<'a> Job<'a> {
                 format!(
                     "if an earlier run wrote them, its offsets have expired or were deleted: set them with `{}`; \
                      --append starts at the oldest record anyway",
-                    SuggestedCommand::new("groups reset-offsets").arg(&self.group.id).option("--topic", topic).flag("--create")
+                    SuggestedCommand::new("groups reset-offsets")
+                        .arg(&self.group.id)
+                        .option("--topic", topic)
+                        .flag("--create")
                 ),
             ));
         }

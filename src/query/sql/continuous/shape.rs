@@ -47,7 +47,9 @@ pub(crate) fn check<'a>(database: &'a Database, query: &Query) -> Result<&'a Top
     })?;
     match obstacle(&tokenize(&database.plain_sql), is_aggregate, table.tumble().is_some()) {
         Some((what, hint)) => refuse(what, hint),
-        None if combines_windows(database, table, &database.plain_sql) => refuse("combine rows of several windows", USE_LONGER),
+        None if combines_windows(database, table, &database.plain_sql) => {
+            refuse("combine rows of several windows", USE_LONGER)
+        }
         None => Ok(table),
     }
 }

@@ -171,7 +171,8 @@ fn delete_replaced(connection: &Connection, rows: &str, id: &str, is_final: bool
     let mut found = sorted.raw_query();
     let mut contest = Contest::default();
     while let Some(row) = found.next()? {
-        let version = Version { timestamp: row.get(3)?, partition: row.get(1)?, id: row.get(2)?, is_tombstone: row.get(4)? };
+        let version =
+            Version { timestamp: row.get(3)?, partition: row.get(1)?, id: row.get(2)?, is_tombstone: row.get(4)? };
         if let Some(loser) = contest.enter(row.get(0)?, version, is_final) {
             mark.execute([loser])?;
         }

@@ -1,6 +1,6 @@
 //! Describes the effects of config changes.
 
-use logbus_model::{SortRows as _, plural, Warning};
+use logbus_model::{SortRows as _, Warning, plural};
 use logbus_ops::configs::impact::{Cause, Effective, Impact, MinIsrExcess, RecordsAtRisk, ValueChange};
 use logbus_ops::configs::{ResourceType, Source};
 use logbus_text::{display, units};

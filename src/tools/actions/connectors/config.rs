@@ -11,7 +11,7 @@ use logbus_connect::{
     Change, Config, ConnectClient, ConnectError, Creation, Definition, NAME_KEY, Update, as_placeholder, connector_id,
 };
 use logbus_findings::connectors::health;
-use logbus_model::{SuggestedCommand, plural, Warning};
+use logbus_model::{SuggestedCommand, Warning, plural};
 use logbus_text::table::Table;
 
 /// Words in a key whose value decides where a connector sends its secrets.
@@ -197,7 +197,9 @@ impl Action for UpdateConnector {
         let address = plan.changes.iter().find(|change| change.after.is_some() && is_address(&change.key));
         if let Some(Change { key, .. }) = address.filter(|_| !plan.kept_secrets.is_empty()) {
             let kept = crate::list(plan.kept_secrets.iter().cloned());
-            report.warnings.push(Warning::effect(format!("the connector keeps the secret in {kept}, and may send it to the new {key}")));
+            report.warnings.push(Warning::effect(format!(
+                "the connector keeps the secret in {kept}, and may send it to the new {key}"
+            )));
         }
         Ok((report, result))
     }

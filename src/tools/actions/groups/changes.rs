@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use crate::{ActionError, Context, Report, Resources, Result, Risk, list};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::acl::Operation;
-use logbus_model::{plural, Warning};
+use logbus_model::{Warning, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::reset::check_inactive;
 use logbus_ops::groups::saved::{self, Restored};
@@ -152,7 +152,9 @@ impl OffsetChanges {
         report.warnings.clone_from(&self.warnings);
         let mut warn = |applies: fn(&&OffsetChange) -> bool, text: &str| {
             let names: Vec<String> = self.changed().filter(applies).map(OffsetChange::name).collect();
-            report.warnings.extend((!names.is_empty()).then(|| format!("{text}: {}", list(names))).map(Warning::observation));
+            report
+                .warnings
+                .extend((!names.is_empty()).then(|| format!("{text}: {}", list(names))).map(Warning::observation));
         };
         warn(
             |c| c.is_outside(c.offsets.committed),
@@ -204,7 +206,8 @@ impl OffsetChanges {
 
         let hint = match committing {
             Committing::Yes => {
-                "stop that consumer first; a Flink or Spark job may also keep its own offsets in a checkpoint".to_owned()
+                "stop that consumer first; a Flink or Spark job may also keep its own offsets in a checkpoint"
+                    .to_owned()
             }
             Committing::Probably(schedule) if schedule.interval_ms <= MAX_RUNNING_INTERVAL_MS => {
                 let wait_ms = (schedule.overdue_ms - logbus_model::TimestampMs::now().0).max(0) / 1000 * 1000 + 1000;

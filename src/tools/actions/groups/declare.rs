@@ -12,7 +12,7 @@ use logbus_client::{
 use logbus_findings::declarations::{self, Stored, own_client, record};
 use logbus_grants::{Privilege, Resource, glob_matches};
 use logbus_lag::{Declaration, DeclaredRole, Origin};
-use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, Warning, plural};
 use logbus_ops::topic_patterns::is_pattern;
 use logbus_ops::{OpsError, groups};
 use logbus_transfer::transfer::keyed_topic;
@@ -242,7 +242,9 @@ impl DeclareGroups {
 
         let Some((groups, is_complete)) = &plan.matching else { return warnings };
         if groups.is_empty() && *is_complete {
-            warnings.extend(self.declaration.map(|declaration| self.no_match_warning(declaration)).map(Warning::observation));
+            warnings.extend(
+                self.declaration.map(|declaration| self.no_match_warning(declaration)).map(Warning::observation),
+            );
         }
 
         let groups = if groups.is_empty() { std::slice::from_ref(&self.pattern) } else { groups };

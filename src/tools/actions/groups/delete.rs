@@ -5,7 +5,7 @@ use super::{hidden_offsets, members_hint};
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Undo, list};
 use logbus_client::{Cluster, ErrorKind};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, Warning, plural};
 use logbus_ops::Refusal;
 use logbus_ops::groups::{self, undo_file};
 
@@ -73,7 +73,9 @@ impl Action for DeleteGroup {
         report.add(&self.0, state.map(|state| format!("would delete group {} ({state}, 0 members)", self.0)));
         match plan.backup.offsets.as_ref().map(Vec::len) {
             _ if !report.has_changes => {}
-            Ok(0) if plan.hidden.is_some() => report.warnings.push(Warning::effect(no_undo("none of the group's offsets are visible"))),
+            Ok(0) if plan.hidden.is_some() => {
+                report.warnings.push(Warning::effect(no_undo("none of the group's offsets are visible")))
+            }
             Ok(0) => report.warnings.push(Warning::effect(no_undo("the group has no committed offsets"))),
             Ok(count) => report.lines.push(format!("the undo restores its {}", plural(count, "committed offset"))),
             Err(reason) => report.warnings.push(Warning::effect(no_undo(reason))),
@@ -108,7 +110,9 @@ impl Action for DeleteGroup {
                     _ => undo,
                 }
                 .map(Undo::Offsets);
-                report.warnings.extend(file.err().or(plan.hidden.clone()).filter(|_| result.is_ok()).map(Warning::effect));
+                report
+                    .warnings
+                    .extend(file.err().or(plan.hidden.clone()).filter(|_| result.is_ok()).map(Warning::effect));
                 report.add(group, result.map(|()| format!("deleted group {group}")).map_err(|e| self.refused(&e)));
             }
         }

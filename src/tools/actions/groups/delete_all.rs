@@ -13,7 +13,7 @@ use crate::{
 use logbus_client::BoxFuture;
 use logbus_grants::Resource;
 use logbus_model::acl::Operation;
-use logbus_model::{SuggestedCommand, plural, Warning};
+use logbus_model::{SuggestedCommand, Warning, plural};
 
 /// Deletes groups like [`DeleteGroup`], but does not start if one of them is missing, has members or is denied by ACLs.
 pub struct DeleteAllGroups(Vec<DeleteGroup>);
@@ -103,7 +103,9 @@ impl Action for DeleteAllGroups {
         report.warnings = without_repeats(std::mem::take(&mut report.warnings));
         if !unchecked.is_empty() {
             let groups = list(unchecked);
-            report.warnings.push(Warning::observation(format!("the cluster does not report whether ACLs allow deleting {groups}")));
+            report.warnings.push(Warning::observation(format!(
+                "the cluster does not report whether ACLs allow deleting {groups}"
+            )));
         }
         report.block_unless_complete("group");
         Ok((report, BTreeSet::new()))

@@ -7,7 +7,7 @@ use super::{Selection, members_hint, offsets_hint, with_topics};
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, Undo, list};
 use logbus_client::At;
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, Warning, plural};
 use logbus_ops::groups::saved::{self, SavedOffset};
 use logbus_ops::groups::{self, undo_file};
 use logbus_ops::reassign::name;
@@ -84,7 +84,9 @@ impl Action for DeleteOffsets {
         codes.retain(|at, code| !code.is_ok() || plan.may_have_offset(at));
         let (mut report, deleted) = self.report("would delete", plan, codes);
         if report.has_changes {
-            report.warnings.push(Warning::effect("a consumer that reads these partitions again starts at auto.offset.reset"));
+            report
+                .warnings
+                .push(Warning::effect("a consumer that reads these partitions again starts at auto.offset.reset"));
             report.warnings.extend(plan.backup.consumer(context, &self.group).await.map(Warning::observation));
             match &plan.backup.offsets {
                 Ok(offsets) => report.table = Some(table(offsets)),
@@ -93,9 +95,11 @@ impl Action for DeleteOffsets {
                     report.confirm_with = Some(self.group.clone());
                 }
             }
-            report
-                .warnings
-                .extend(has_members.then(|| "the undo works only while the group has no members".to_owned()).map(Warning::effect));
+            report.warnings.extend(
+                has_members
+                    .then(|| "the undo works only while the group has no members".to_owned())
+                    .map(Warning::effect),
+            );
         }
         Ok((report, deleted))
     }

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use super::{OffsetChange, OffsetChanges, check_group_name, check_same_origin, hidden_offsets, offsets_hint, with_topics};
+use super::{
+    OffsetChange, OffsetChanges, check_group_name, check_same_origin, hidden_offsets, offsets_hint, with_topics,
+};
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo, list};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topics};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, Warning, plural};
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::reset::{ClampReason, OffsetReset, PlanWithLogs, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{PartitionLag, saved::Restored};
@@ -41,7 +43,17 @@ pub struct ResetOffsets {
 impl ResetOffsets {
     /// Creates a reset that requires the group to be empty.
     pub const fn new(group: String, scope: Scope, to: ResetTo) -> ResetOffsets {
-        ResetOffsets { group, scope, to, evict: false, undo_file: None, expected_offset: None, origin: None, creates: false, is_forced: false }
+        ResetOffsets {
+            group,
+            scope,
+            to,
+            evict: false,
+            undo_file: None,
+            expected_offset: None,
+            origin: None,
+            creates: false,
+            is_forced: false,
+        }
     }
 
     /// Fails if the group has moved away from the expected offset.
@@ -68,7 +80,8 @@ impl ResetOffsets {
     fn check_group(&self, plan: &ResetPlan) -> Result<()> {
         let group = &self.group;
         if plan.is_for_new_group() && !self.creates {
-            let hint = "check the name with `logbus groups list`; to create a new group, add --create";
+            let hint =
+                "check the name with `logbus groups list`; to create a new group, add --create (`create` in REST)";
             let error = ActionError::failed(format!("group {group} does not exist"));
             return Err(error.with_code(ErrorCode::GroupIdNotFound).with_hint(hint));
         }
@@ -83,7 +96,9 @@ impl ResetOffsets {
     /// Plans the offsets. A topic of the group is reset whole, also where the group has not committed yet.
     async fn plan_offsets(&self, cluster: &Cluster) -> Result<PlanWithLogs> {
         let planned = offset_reset::plan(cluster, &self.group, &self.scope, &self.to).await?;
-        if self.scope != Scope::Committed || matches!(self.to, ResetTo::Each(_) | ResetTo::Current | ResetTo::ShiftBy(_)) {
+        if self.scope != Scope::Committed
+            || matches!(self.to, ResetTo::Each(_) | ResetTo::Current | ResetTo::ShiftBy(_))
+        {
             return Ok(planned);
         }
 
@@ -241,8 +256,12 @@ impl Action for ResetOffsets {
             log: Some(log),
             undelivered: 0,
         });
-        let mut changes =
-            OffsetChanges { group: group.clone(), partitions: partitions.collect(), warnings: Vec::new(), is_forced: self.is_forced };
+        let mut changes = OffsetChanges {
+            group: group.clone(),
+            partitions: partitions.collect(),
+            warnings: Vec::new(),
+            is_forced: self.is_forced,
+        };
         if purpose.is_detailed()
             && let (ResetTo::Offset(_), [change]) = (&self.to, &mut changes.partitions[..])
         {
@@ -259,7 +278,9 @@ impl Action for ResetOffsets {
         let missing_history = self.missing_history(&plan, &changes);
         let lacks_history = missing_history.is_some();
         changes.warnings.extend(missing_history.map(Warning::observation));
-        changes.warnings.extend(self.time().and_then(|ms| times::future_warning(ms, TimestampMs::now().0)).map(Warning::observation));
+        changes.warnings.extend(
+            self.time().and_then(|ms| times::future_warning(ms, TimestampMs::now().0)).map(Warning::observation),
+        );
         Ok(Reset { plan, changes, lacks_history, has_hidden_offsets })
     }
 

@@ -8,7 +8,7 @@ use crate::journal::undo_command;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo};
 use logbus_client::{Cluster, read_text};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, Warning, plural};
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::saved::{self, SavedOffset, SavedOffsets};
 use logbus_ops::groups::undo_file;
@@ -122,7 +122,9 @@ impl Action for RestoreOffsets {
         }
 
         changes.is_forced = self.is_forced;
-        changes.warnings.extend(recreated.iter().map(|text| format!("{text}, so the group may skip records")).map(Warning::effect));
+        changes
+            .warnings
+            .extend(recreated.iter().map(|text| format!("{text}, so the group may skip records")).map(Warning::effect));
         if let Some(file) = file.as_deref().filter(|_| !is_foreign && !is_undone) {
             changes.warnings.extend(overwritten_by(cluster, context.journal.as_ref(), file).await?);
         }

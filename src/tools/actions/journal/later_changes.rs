@@ -8,11 +8,11 @@ use super::store::{Entry, Journal};
 use crate::resources::{Resources, TopicIds};
 use crate::{Result, list, metadata};
 use logbus_client::{At, Cluster};
+use logbus_model::Warning;
 use logbus_ops::cluster_identity::ClusterIdentity;
 use logbus_ops::groups::saved::{self, SavedOffsets};
 use logbus_ops::reassign::{name, requests};
 use logbus_text::display;
-use logbus_model::Warning;
 
 /// Returns the topics of a change that were deleted or recreated since, and whether each exists now.
 pub(crate) async fn replaced_topics(cluster: &Cluster, entry: &Entry) -> Result<BTreeMap<String, bool>> {

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Partitions;
 use super::throttle::{cleared_line, down_broker_lines};
 use crate::command::Optional as _;
+use crate::metadata::find_topic;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role};
-use logbus_client::At;
-use logbus_model::{SuggestedCommand, plural, Warning};
+use logbus_client::{At, Cluster, Topics};
+use logbus_model::{SuggestedCommand, Warning, plural};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::requests::{self, Moving};
 use logbus_ops::reassign::throttle::Limits;
@@ -45,6 +46,19 @@ impl Selection {
         let all = self.plans.open.iter().flat_map(|plan| plan.record.not_started());
         all.filter(|at| !self.moving.contains_key(at) && self.partitions.as_ref().is_none_or(|only| only.contains(at)))
             .collect()
+    }
+
+    async fn check_partitions_exist(&self, cluster: &Cluster) -> Result<()> {
+        let Some(partitions) = &self.partitions else { return Ok(()) };
+        let topics = Vec::from_iter(BTreeSet::from_iter(partitions.iter().map(|at| at.0.clone())));
+        let metadata = cluster.metadata(Topics::Named(&topics)).await?;
+
+        for at in partitions {
+            if !find_topic(&metadata, &at.0)?.partitions.iter().any(|partition| partition.index == at.1) {
+                return Err(ActionError::failed(format!("partition {} does not exist", name(at))));
+            }
+        }
+        Ok(())
     }
 
     fn report(&self, verb: &str, moves: &CancelledMoves) -> Report {
@@ -111,7 +125,14 @@ impl Action for CancelReassignments {
         let partitions = self.partitions.expand(&context.cluster).await?.map(BTreeSet::from_iter);
         let mut plans = Plans::read_for_change(&context.cluster).await?;
         plans.check_throttles(&context.cluster).await?;
-        Ok(Selection { moving: requests::moving(&context.cluster, partitions.as_ref()).await?, partitions, plans })
+        let moving = requests::moving(&context.cluster, partitions.as_ref()).await?;
+        let selection = Selection { partitions, moving, plans };
+
+        // A mistyped name must not look like a reassignment that has ended.
+        if selection.moving.is_empty() && selection.not_started().is_empty() && self.prior_throttles.is_none() {
+            selection.check_partitions_exist(&context.cluster).await?;
+        }
+        Ok(selection)
     }
 
     fn resources(&self, selection: &Selection) -> Resources {

@@ -7,7 +7,7 @@ use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, Role, list, metadata};
 use logbus_client::{At, Partition};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, plural, Warning};
+use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, Warning, plural};
 use logbus_ops::elections::{self, Candidate, Election, ElectionOutcome, ElectionRow, ElectionType, ReplicaLog};
 use logbus_text::table::Table;
 
@@ -62,7 +62,9 @@ impl Action for ElectLeaders {
             let emptied = Vec::from_iter(planned.iter().filter(|row| row.candidate.is_some_and(|c| c.starts_empty)));
             if !emptied.is_empty() {
                 let names = list(emptied.iter().map(|row| name(&row.election)));
-                report.warnings.push(Warning::effect(format!("all records of {names} are lost, because no replica's log is online")));
+                report.warnings.push(Warning::effect(format!(
+                    "all records of {names} are lost, because no replica's log is online"
+                )));
             }
         }
         Ok((Report { table: Some(table(&planned)), ..report }, planned))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::groups::Selection;
 use crate::{ActionError, Result, list, topics};
 use logbus_client::Cluster;
-use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, plural, Warning};
+use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, Warning, plural};
 use logbus_ops::cluster::{Node, listed_brokers};
 use logbus_ops::reassign::{Layout, apply};
 use logbus_planner::{Move, Plan};

@@ -200,7 +200,9 @@ impl Action for Reassign {
             }
             start => {
                 for plan in if let Start::Replace(plans) = start { &plans[..] } else { &[] } {
-                    report.warnings.extend(down_broker_lines(&plan.give_up(cluster).await?).into_iter().map(Warning::observation));
+                    report
+                        .warnings
+                        .extend(down_broker_lines(&plan.give_up(cluster).await?).into_iter().map(Warning::observation));
                 }
                 if !matches!(start, Start::NextRound(_)) {
                     vacate_brokers(cluster, self.goal.drained(), &self.brokers_for_plan(planned)).await?;
@@ -321,9 +323,11 @@ impl Reassign {
             let dropped = plans.iter().map(|plan| &plan.record);
             let dropped =
                 dropped.filter(|record| record.not_started().next().is_some() && !self.is_same_as(&record.job));
-            report
-                .warnings
-                .extend(dropped.map(|record| format!("this gives up the interrupted plan to {}", record.job.title)).map(Warning::effect));
+            report.warnings.extend(
+                dropped
+                    .map(|record| format!("this gives up the interrupted plan to {}", record.job.title))
+                    .map(Warning::effect),
+            );
         }
         if matches!(self.goal, Goal::Resume) && !report.has_changes {
             report.lines = vec!["No reassignment is waiting to be resumed.".to_owned()];

@@ -7,7 +7,7 @@ use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Role};
 use logbus_client::shortfall::Partial;
 use logbus_client::{Cluster, PLAN_TOPIC};
-use logbus_model::{SuggestedCommand, plural, Warning};
+use logbus_model::{SuggestedCommand, Warning, plural};
 use logbus_ops::reassign::requests;
 use logbus_ops::reassign::throttle::{
     self, ALL_REPLICAS, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, Limits,
@@ -85,9 +85,9 @@ impl Action for ChangeThrottles {
             && report.has_changes
             && requests::moving(&context.cluster, None).await.is_ok_and(|all| !all.is_empty())
         {
-            report
-                .warnings
-                .push(Warning::effect("a reassignment is in progress, and copying without a throttle can slow down clients"));
+            report.warnings.push(Warning::effect(
+                "a reassignment is in progress, and copying without a throttle can slow down clients",
+            ));
         }
         Ok((report, changes.value().clone()))
     }
@@ -207,9 +207,12 @@ impl ChangeThrottles {
             let title = &plan.record.job.title;
             format!("the plan to {title} goes on throttling its own moves; without --broker and --topic, this changes that too")
         }).map(Warning::observation));
-        report
-            .warnings
-            .extend(plans.missing().map(|reason| format!("a plan may set its own throttle again: {reason}")).map(Warning::observation));
+        report.warnings.extend(
+            plans
+                .missing()
+                .map(|reason| format!("a plan may set its own throttle again: {reason}"))
+                .map(Warning::observation),
+        );
 
         for shortfall in changes.shortfalls() {
             let id = shortfall.broker.unwrap_or(-1);

@@ -1,7 +1,7 @@
 //! Describes the checks that a change of the compatibility level gives up.
 
-use logbus_registry::Compatibility;
 use logbus_model::Warning;
+use logbus_registry::Compatibility;
 
 /// Returns a warning for each kind of schema that the level `new` accepts and `old` rejects.
 pub(super) fn warnings(old: Compatibility, new: Compatibility) -> Vec<Warning> {

@@ -1,10 +1,10 @@
 //! Adds partitions to a topic.
 
 use super::{fetch, refused};
-use crate::{Action, Context, Purpose, Report, Resources, Result, Role, Risk};
+use crate::{Action, Context, Purpose, Report, Resources, Result, Risk, Role};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
-use logbus_model::{SuggestedCommand, plural, Warning};
+use logbus_model::{SuggestedCommand, Warning, plural};
 use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::topics::{self, NewPartitions};
 

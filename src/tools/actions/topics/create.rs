@@ -7,7 +7,7 @@ use crate::metadata::find_topic;
 use crate::{Action, Context, Purpose, Report, Result, Role, list};
 use logbus_client::{Cluster, Topics};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, Warning, plural};
 use logbus_ops::Outcome;
 use logbus_ops::configs::no_effect;
 use logbus_ops::topics::{self, CreatedTopic, NewTopic};

@@ -13,7 +13,7 @@ use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Ri
 use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, OFFSETS_TOPIC, SuggestedCommand, plural, Warning};
+use logbus_model::{ErrorCode, OFFSETS_TOPIC, SuggestedCommand, Warning, plural};
 use logbus_ops::load::RecentReaders;
 use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::topics::busy::{BusyTopic, NO_RESPONSE, RecreatedTopic, find_busy};
@@ -128,7 +128,9 @@ impl Action for DeleteTopics {
             report.warnings.extend(existing.filter_map(state_warning).map(Warning::effect));
             if !plan.readers.is_empty() {
                 let groups = list(plan.readers.clone());
-                report.warnings.push(Warning::effect(format!("these groups read the records, and lose their offsets: {groups}")));
+                report
+                    .warnings
+                    .push(Warning::effect(format!("these groups read the records, and lose their offsets: {groups}")));
             }
             for name in self.names.iter().filter(|name| !plan.clients.of(name).is_empty()) {
                 let clients = list(plan.clients.of(name).to_vec());
@@ -193,7 +195,8 @@ impl DeleteTopics {
 
 impl Plan {
     fn report(&self) -> Report {
-        let warnings = self.active.iter().flatten().map(warning).chain(facts(&self.shortfalls)).map(Warning::effect).collect();
+        let warnings =
+            self.active.iter().flatten().map(warning).chain(facts(&self.shortfalls)).map(Warning::effect).collect();
         Report { warnings, ..Report::default() }
     }
 }

@@ -5,7 +5,7 @@ use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, list};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, Warning, plural};
 use logbus_ops::groups::saved::SavedOffset;
 use logbus_ops::records::{self, Trim, TrimTo};
 use logbus_ops::tiering::protection::{self, Damage};
@@ -108,19 +108,23 @@ impl TrimTopic {
         match super::config(cluster, topic, "cleanup.policy").await {
             Ok(policy) if !policy.contains("compact") => {}
             Ok(policy) if policy.contains("delete") => {
-                warnings.push(Warning::effect(format!("topic {topic} is compacted: a key whose latest record is deleted is lost")));
+                warnings.push(Warning::effect(format!(
+                    "topic {topic} is compacted: a key whose latest record is deleted is lost"
+                )));
             }
             Ok(_) => {
                 let message =
                     format!("brokers do not delete records of topic {topic}, whose cleanup.policy is compact");
                 return Err(ActionError::blocked(message, COMPACTED_HINT));
             }
-            Err(error) => warnings.push(Warning::effect(format!("it is unknown whether the topic is compacted: {}", error.message))),
+            Err(error) => warnings
+                .push(Warning::effect(format!("it is unknown whether the topic is compacted: {}", error.message))),
         }
         let (readers, is_complete) = readers::find(cluster, std::slice::from_ref(topic)).await;
         let losses: Vec<String> = readers.iter().filter_map(|reader| loss(reader, plan)).collect();
         if !losses.is_empty() {
-            warnings.push(Warning::effect(format!("these groups have not consumed all of the records: {}", list(losses))));
+            warnings
+                .push(Warning::effect(format!("these groups have not consumed all of the records: {}", list(losses))));
         }
         if !is_complete {
             warnings.push(Warning::effect(readers::UNKNOWN));

@@ -102,8 +102,9 @@ impl Selection {
             let copied_offsets = notes.get(&copy).and_then(|note| note.source_offsets);
             Some(Moved { old: old_topics.remove(&name)?, copy: active_topics.remove(&copy)?, copied_offsets })
         };
-        let warning = (self.patterns.is_some() && !unrelated.is_empty())
-            .then(|| Warning::observation(format!("left out {}, of which the other cluster has no copy", listed(&unrelated))));
+        let warning = (self.patterns.is_some() && !unrelated.is_empty()).then(|| {
+            Warning::observation(format!("left out {}, of which the other cluster has no copy", listed(&unrelated)))
+        });
         Ok((moved.into_iter().filter_map(describe_pair).collect(), warning))
     }
 }

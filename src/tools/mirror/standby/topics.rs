@@ -170,7 +170,9 @@ impl Follower<'_> {
             self.notify_once(match is_new {
                 true => Notice::Shortfall(format!("{name} is not being copied: {cause}")),
                 // Its task fails if that keeps a record from being copied.
-                false => Notice::Warning(Warning::retry(format!("{name} has changed, but its copy cannot follow: {cause}"))),
+                false => {
+                    Notice::Warning(Warning::retry(format!("{name} has changed, but its copy cannot follow: {cause}")))
+                }
             });
         }
     }

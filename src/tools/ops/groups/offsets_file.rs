@@ -83,14 +83,18 @@ pub fn parse_with_conflicts(text: &str, group: &str) -> Result<OffsetRows> {
 
     if rows.offsets.is_empty() {
         let cause = rows.of_other_groups.first().map(|(other, _)| format!("; its first row is for group {other}"));
-        return Err(OpsError::Invalid(format!("the file has no offsets for group {group}{}", cause.unwrap_or_default())));
+        return Err(OpsError::Invalid(format!(
+            "the file has no offsets for group {group}{}",
+            cause.unwrap_or_default()
+        )));
     }
     Ok(rows)
 }
 
 /// Empties the lines that start with `#`, unless the group's name does.
 fn without_comments(text: &str, group: &str) -> String {
-    let is_comment = |line: &str| line.trim_start().starts_with('#') && !(group.starts_with('#') && line.starts_with(group));
+    let is_comment =
+        |line: &str| line.trim_start().starts_with('#') && !(group.starts_with('#') && line.starts_with(group));
     Vec::from_iter(text::lines(text).map(|line| if is_comment(line) { "" } else { line })).join("\n")
 }
 

@@ -80,7 +80,8 @@ mod tests {
             topics: vec![TopicLoad { name: "t".into(), recent_bytes_in, recent_bytes_out: 0 }],
             ..ClientLoad::default()
         };
-        let clients = vec![client("lookup", 0, 0), client("writer", 9, 0), client("gone", 0, 61_000), client("logbus", 0, 0)];
+        let clients =
+            vec![client("lookup", 0, 0), client("writer", 9, 0), client("gone", 0, 61_000), client("logbus", 0, 0)];
 
         let mut readers = RecentReaders::default();
         readers.add(&Load { clients, ..Load::default() }, Duration::from_secs(60));

@@ -110,7 +110,11 @@ impl Manifest {
     }
 }
 
-fn merge_section<T>(own: &mut Option<BTreeMap<String, T>>, other: Option<BTreeMap<String, T>>, kind: &str) -> Result<()> {
+fn merge_section<T>(
+    own: &mut Option<BTreeMap<String, T>>,
+    other: Option<BTreeMap<String, T>>,
+    kind: &str,
+) -> Result<()> {
     other.map_or(Ok(()), |other| merge_entries(own.get_or_insert_default(), other, kind))
 }
 

@@ -18,8 +18,8 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Users> {
         let credentials =
             user.credentials.map_err(|refusal| refusal.about(format!("cannot read user {}", user.name)))?;
         let known = credentials.into_iter().filter(|credential| credential.mechanism != scram::UNKNOWN_MECHANISM);
-        let declared =
-            known.map(|c| (c.mechanism.to_owned(), DeclaredUser { iterations: Some(c.iterations), password_env: None }));
+        let declared = known
+            .map(|c| (c.mechanism.to_owned(), DeclaredUser { iterations: Some(c.iterations), password_env: None }));
         users.insert(user.name, declared.to_map());
     }
     Ok(users)

@@ -258,20 +258,25 @@ pub async fn set_throttle(
     dry_run: bool,
 ) -> Result<Partial<Limits>> {
     let metadata = cluster.metadata(Topics::All).await?;
-    let brokers: BTreeSet<i32> =
-        if brokers.is_empty() { metadata.brokers.into_keys().collect() } else { brokers.iter().copied().collect() };
+    let live: BTreeSet<i32> = metadata.brokers.into_keys().collect();
+    let brokers = if brokers.is_empty() { live.clone() } else { brokers.iter().copied().collect() };
     let rates = [LEADER_RATE, FOLLOWER_RATE].map(|name| (name.to_owned(), Change::Set(rate.to_string())));
-    // A principal that may not set the rates must not leave throttled replicas behind.
+
+    // A mistyped name, or a principal that may not set the rates, must not leave throttled replicas behind.
     if let Some(&id) = brokers.first()
         && let Err(error) = configs::alter(cluster, &Resource::broker(Some(id)), &rates, true).await
-        && error.kind() == ErrorKind::Denied
+        && (error.kind() == ErrorKind::Denied || brokers.is_disjoint(&live))
     {
         return Err(error);
+    }
+    for topic in topics.iter().filter(|_| !dry_run) {
+        configs::alter(cluster, &Resource::topic(topic), &replicas(ALL_REPLICAS, ALL_REPLICAS), true).await?;
     }
     let are_named = !topics.is_empty();
     if !are_named {
         cluster.visibility().await?.ignoring_cluster().ignoring_groups().require("cannot throttle all topics")?;
     }
+
     let wanted: Vec<String> = if are_named { topics.to_vec() } else { metadata.topics.into_keys().collect() };
     let mut topics = BTreeSet::new();
     for topic in wanted {

@@ -86,7 +86,9 @@ impl Survey {
             }
             Some(_) => return Ok(()),
         };
-        let hint = format!("name the other nodes by ID, and restart this one yourself after `logbus brokers can-restart {id}`");
+        let hint = format!(
+            "name the other nodes by ID, and restart this one yourself after `logbus brokers can-restart {id}`"
+        );
         Err(Failure::new(Cause::InvalidNode, format!("cannot observe a restart of controller {id}: {why}"), hint))
     }
 }

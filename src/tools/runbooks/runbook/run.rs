@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Conclusion, Line, LineKind, Outcome, Report, Result, Runbook};
 use crate::hook::Hook;
-use logbus_actions::{Action, ActionError, Context, Preview, Undo, with_connection_options, Consent};
+use logbus_actions::{Action, ActionError, Consent, Context, Preview, Undo, with_connection_options};
 use logbus_client::{Cluster, ErrorKind, LocalBoxFuture};
 use logbus_findings::wait::{self, Condition};
 use logbus_findings::{Finding, FindingId, Kind, Subject};

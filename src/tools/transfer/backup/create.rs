@@ -134,7 +134,8 @@ async fn run(
     let (output, mut manifest) = open(target, metadata.cluster_id.clone(), stop)?;
     let run = Run { started_ms: TimestampMs::now().0, all_topics: options.topics.is_everything(), ..Run::default() };
     manifest.store_progress();
-    let snapshot = Snapshot::take(cluster, &metadata, options, (&names, groups), run.started_ms, &mut manifest, stop).await?;
+    let snapshot =
+        Snapshot::take(cluster, &metadata, options, (&names, groups), run.started_ms, &mut manifest, stop).await?;
     manifest.runs.push(run);
     manifest.shortfalls.extend_from_slice(&snapshot.shortfalls);
     let mut transfer = Transfer::start(output, manifest, snapshot, names);

@@ -120,7 +120,8 @@ impl Manifest {
     /// Returns the verdict on one of [`Manifest::topics`].
     pub fn status(&self, name: &str, topic: &Topic) -> TopicStatus {
         let progress = self.progress(name, topic);
-        let lacks_records = |each: &Shortfall| each.part == Part::Records && each.topics.iter().any(|each| each == name);
+        let lacks_records =
+            |each: &Shortfall| each.part == Part::Records && each.topics.iter().any(|each| each == name);
         let complete = progress.state == State::Finished && !self.shortfalls.iter().any(lacks_records);
         let behind_ms = self.behind_ms(&progress);
         TopicStatus {
@@ -172,12 +173,14 @@ impl Manifest {
                 false => format!("the backup of {topics} is stale: it is {age} older than the last run"),
             }
         };
-        let replaced = self.topics.iter().filter(|(name, topic)| !is_selected(name) && !topic.superseded).filter_map(|(name, topic)| {
-            let current = topic.replaced.as_ref().filter(|current| is_selected(current))?;
-            Some(format!(
-                "topic {current} was recreated or truncated, and the backup has its earlier records in {name}"
-            ))
-        });
+        let replaced = self.topics.iter().filter(|(name, topic)| !is_selected(name) && !topic.superseded).filter_map(
+            |(name, topic)| {
+                let current = topic.replaced.as_ref().filter(|current| is_selected(current))?;
+                Some(format!(
+                    "topic {current} was recreated or truncated, and the backup has its earlier records in {name}"
+                ))
+            },
+        );
         stale.into_iter().rev().map(describe).chain(replaced).map(Warning::observation).collect()
     }
 
@@ -218,7 +221,8 @@ mod tests {
 
     #[test]
     fn a_stored_topic_that_may_lack_tombstones_is_incomplete_until_it_is_superseded() {
-        let partition = r#"{"next_offset":2,"records":2,"bytes":9,"max_batch_bytes":9,"missed":[],"deleted_in_source":true}"#;
+        let partition =
+            r#"{"next_offset":2,"records":2,"bytes":9,"max_batch_bytes":9,"missed":[],"deleted_in_source":true}"#;
         let progress = r#"{"state":"finished","first_run_ms":1,"complete_as_of_ms":10,"is_estimate":false,"may_lack_tombstones":true}"#;
         let stored = |more: &str| {
             let fields = r#""replication_factor":1,"configs":{},"groups":{}"#;

@@ -241,7 +241,9 @@ impl<'a> Restore<'a> {
         let mut steps = String::new();
         let mut configs = BTreeMap::new();
         for (from, topic) in &self.topics {
-            for Risk { fact, remedy: (name, value), .. } in topic.losses(&self.backup.manifest().topics[from], is_recovery) {
+            for Risk { fact, remedy: (name, value), .. } in
+                topic.losses(&self.backup.manifest().topics[from], is_recovery)
+            {
                 facts.push(fact);
                 if topic.takes_configs() {
                     configs.insert(name, value);
@@ -256,7 +258,9 @@ impl<'a> Restore<'a> {
         }
 
         let command = command(&Vec::from_iter(configs.keys().copied()));
-        let command = configs.iter().fold(command, |command, (name, value)| command.option("--config", format!("{name}={value}")));
+        let command = configs
+            .iter()
+            .fold(command, |command, (name, value)| command.option("--config", format!("{name}={value}")));
         facts.truncate(MAX_LISTED);
         Err(OpsError::Blocked {
             message: "nothing was restored, because the cluster would delete restored records".to_owned(),

@@ -182,7 +182,8 @@ impl Snapshot {
         }
 
         for held in Omission::held_back(hidden.iter().map(|each| (&each.at, each.offsets.clone()))) {
-            let hint = format!("{}; run the command again when it has ended, or let it wait with --timeout", held.hint());
+            let hint =
+                format!("{}; run the command again when it has ended, or let it wait with --timeout", held.hint());
             self.shortfalls.push(Shortfall { hint, ..held.shortfall() });
         }
     }
@@ -230,7 +231,9 @@ impl Snapshot {
         }
         let mut offsets = SourceOffsets::read(cluster, &|group| matches_any(patterns, group)).await?;
         let rewound = crate::copy::rewind_truncated(cluster, &mut offsets, &|at| names.contains(&at.0)).await?;
-        self.warnings.extend(rewound.into_iter().map(|(group, reason)| Warning::observation(format!("group {group}: {reason}"))));
+        self.warnings.extend(
+            rewound.into_iter().map(|(group, reason)| Warning::observation(format!("group {group}: {reason}"))),
+        );
         let hint =
             "the backup keeps the offsets of earlier runs; --group selects groups, and --no-groups leaves all out";
         let topics = names.iter().filter_map(|name| manifest.topics.get(name));
@@ -242,10 +245,17 @@ impl Snapshot {
             self.warnings.push(Warning::observation("the backup has only the groups that this principal may describe"));
             hidden = None;
         }
-        let unread = hidden.into_iter().chain(facts(&offsets.shortfalls));
+
+        let mut unread = Vec::from_iter(hidden.into_iter().chain(facts(&offsets.shortfalls)));
+        if unread.is_empty() {
+            // A pattern may match nothing, but a name that does is probably mistyped.
+            let is_absent = |name: &&String| !name.contains(['*', '?']) && !offsets.groups.contains_key(*name);
+            unread
+                .extend(patterns.iter().filter(is_absent).map(|name| format!("group {name} has no committed offsets")));
+        }
         Ok(Partial::new(
             offsets,
-            unread.map(|fact| Shortfall::new(Part::Groups, fact, hint).in_topics(names)).collect(),
+            unread.into_iter().map(|fact| Shortfall::new(Part::Groups, fact, hint).in_topics(names)).collect(),
         ))
     }
 

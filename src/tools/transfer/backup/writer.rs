@@ -60,7 +60,9 @@ impl Writer {
                     write_stream(out, messages, records.insert(0)).map_err(|e| io_error("write", "the stream", &e))
                 }
                 // A bucket fails by an outage or because another writer has taken over, which have their own exit codes.
-                Output::Place(session) if session.place.has_expiring_locks() => write_files(session, manifest, messages, &mut None),
+                Output::Place(session) if session.place.has_expiring_locks() => {
+                    write_files(session, manifest, messages, &mut None)
+                }
                 Output::Place(session) => write_files(session, manifest, messages, &mut records),
             };
             result.map_err(|error| WriteError { error, records })
@@ -113,7 +115,12 @@ fn write_stream(mut out: File, messages: &mut dyn Iterator<Item = Message>, coun
     if FileType::from_raw_mode(fstat(&out)?.st_mode) == FileType::RegularFile { out.sync_all() } else { Ok(()) }
 }
 
-fn write_files(mut session: Session, mut first: Manifest, messages: &mut dyn Iterator<Item = Message>, saved: &mut Option<i64>) -> Result<()> {
+fn write_files(
+    mut session: Session,
+    mut first: Manifest,
+    messages: &mut dyn Iterator<Item = Message>,
+    saved: &mut Option<i64>,
+) -> Result<()> {
     session.commit(&mut first)?;
     *saved = Some(0);
 

@@ -96,7 +96,13 @@ pub(super) async fn offsets(
 }
 
 /// Adds the start of the last `count` records of `partitions`.
-pub(super) async fn count(cluster: Cluster, mut offsets: Offsets, partitions: Vec<At>, count: i64, isolation: Isolation) -> Reply {
+pub(super) async fn count(
+    cluster: Cluster,
+    mut offsets: Offsets,
+    partitions: Vec<At>,
+    count: i64,
+    isolation: Isolation,
+) -> Reply {
     let wanted = partitions.into_iter().filter_map(|at| {
         let log = offsets.extents.of(&at).ok()?.readable();
         Some(LastRecords { at, log, count })
@@ -106,7 +112,12 @@ pub(super) async fn count(cluster: Cluster, mut offsets: Offsets, partitions: Ve
 }
 
 /// Fetches records without waiting for new ones.
-pub(super) async fn records(cluster: Cluster, leader: i32, wanted: Vec<PartitionFetch>, isolation: Isolation) -> Result<Reply, ClientError> {
+pub(super) async fn records(
+    cluster: Cluster,
+    leader: i32,
+    wanted: Vec<PartitionFetch>,
+    isolation: Isolation,
+) -> Result<Reply, ClientError> {
     let options = FetchOptions { isolation, ..FetchOptions::default() };
     let response = cluster.fetch_once(leader, &wanted, options).await?;
     if response.responses.is_empty() {

@@ -27,6 +27,7 @@ use crate::bounded::Omission;
 use crate::fetch::{self, Batch, Chunk};
 use crate::transfer::preflight::{Configs, tombstone_retention_ms};
 use crate::transfer::{Expiry, FramingSample, OffsetMap, Position, SourceReader, TransferError, Writer, cleaned};
+use logbus_client::CommittedOffset;
 use logbus_client::{At, OffsetAt};
 use logbus_model::{CollectRows as _, TimestampMs, Warning, format, plural};
 use logbus_ops::OpsError;
@@ -147,6 +148,8 @@ pub struct Copier {
     due: Instant,
     pause_at: Option<Instant>,
     saved_at: Instant,
+    /// What the group is known to have from this run.
+    committed: Vec<(At, CommittedOffset)>,
     has_unsaved_progress: bool,
 }
 
@@ -178,6 +181,7 @@ impl Copier {
             due: Instant::now(),
             pause_at: None,
             saved_at: Instant::now(),
+            committed: Vec::new(),
             has_unsaved_progress: false,
         }
     }
@@ -422,8 +426,14 @@ impl Copier {
         let is_expected = partition.new_until.is_some_and(|end| log_start <= end);
         let count = partition.tracker.done().pending_below(log_start);
         let deleted = Omission::deleted(&std::iter::once((self.at(index), count)).to_map());
-        if is_expected || self.job.keeps_rest {
+
+        if is_expected {
             self.remarks.deleted.extend(deleted);
+            return Ok(());
+        }
+        // The remaining dead letters are still worth sending.
+        if self.job.keeps_rest {
+            self.remarks.gaps.extend(deleted.iter().map(Omission::fact));
             return Ok(());
         }
         deleted.iter().try_for_each(|omission| self.accept_gap(omission.fact()))

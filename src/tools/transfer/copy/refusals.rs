@@ -44,7 +44,8 @@ pub async fn check_first_run(job: &Job, options: &Options, partitions: usize) ->
     }
 
     let from = &job.from;
-    let fact = format!("{to} already has records, and there is no saved progress, so a copy of {from} could repeat them");
+    let fact =
+        format!("{to} already has records, and there is no saved progress, so a copy of {from} could repeat them");
     let resume = match job.resume {
         Resume::No => "only a copy that was started with --state or --group can resume",
         _ => "to resume an earlier copy, pass its --state or --group",
@@ -90,14 +91,17 @@ pub async fn find_stranded_schemas(job: &Job, pair: &TopicPair) -> Option<OpsErr
 
     let sample = async {
         let extents = extents(&job.source, &partitions, Isolation::ReadCommitted).await?;
-        let first = extents.known().map(|(at, extent)| (at.clone(), extent.start..extent.end.min(extent.start + SAMPLE_OFFSETS)));
+        let first = extents
+            .known()
+            .map(|(at, extent)| (at.clone(), extent.start..extent.end.min(extent.start + SAMPLE_OFFSETS)));
         let mut fetcher = Fetcher::new(&job.source, first.filter(|(_, offsets)| !offsets.is_empty()).collect());
         let mut scratch = Vec::new();
         while let Some(chunks) = fetcher.next().await? {
             for chunk in &chunks {
                 for batch in &chunk.batches {
                     let invalid = |source| batch_error(&chunk.at, batch.header.base_offset.0, source);
-                    let mut records = batch.records(&mut scratch).map_err(invalid)?.flatten().take(SAMPLE_OFFSETS as usize);
+                    let mut records =
+                        batch.records(&mut scratch).map_err(invalid)?.flatten().take(SAMPLE_OFFSETS as usize);
                     if records.any(|record| looks_framed(&record) && job.filter.matches(&record)) {
                         return Ok(true);
                     }

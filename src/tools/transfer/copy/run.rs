@@ -139,7 +139,8 @@ impl Outcome {
         };
         let held = |held: &Omission| Shortfall { hint: format!("{}; {next}", held.hint()), ..held.shortfall() };
         let hint = "raise the destination's retention.ms before the broker deletes them";
-        let expired = self.expiry_losses.iter().map(|fact| Shortfall::new(Part::Records, fact, hint).in_topic(&self.report.from));
+        let expired =
+            self.expiry_losses.iter().map(|fact| Shortfall::new(Part::Records, fact, hint).in_topic(&self.report.from));
         self.remarks.gaps.iter().map(gap).chain(self.held_back.iter().map(held)).chain(expired).collect()
     }
 }

@@ -14,6 +14,7 @@ use crate::transfer::{OffsetMap, Position, TopicIdentity, lasting};
 use logbus_client::{At, Cluster, CommittedOffset};
 use logbus_log::files::{FileClass, replace_file};
 use logbus_model::{CollectRows as _, ErrorCode, Uuid};
+use logbus_ops::groups::describe_one;
 use logbus_ops::{OpsError, Result};
 
 /// Value of the `kind` field that identifies a state file.
@@ -367,11 +368,52 @@ pub(super) async fn load(job: &Job) -> Result<Option<Checkpoint>> {
             let mut offsets =
                 if job.keeps_rest { lasting::load(&job.source, group, &job.from).await? } else { BTreeMap::new() };
             for ((topic, partition), found) in committed {
-                offsets.extend(found.ok().filter(|found| topic == job.from && found.offset >= 0).map(|found| (partition, found)));
+                offsets.extend(
+                    found.ok().filter(|found| topic == job.from && found.offset >= 0).map(|found| (partition, found)),
+                );
             }
+
+            refuse_application_group(job, group, &offsets).await?;
             Ok((!offsets.is_empty()).then(|| from_offsets(offsets)))
         }
     }
+}
+
+/// Refuses a group whose offsets a consumer has committed. The copy would skip what that has read, and make it skip the
+/// rest. The offsets of a reset only say where to start.
+async fn refuse_application_group(job: &Job, group: &str, offsets: &BTreeMap<i32, CommittedOffset>) -> Result<()> {
+    let is_foreign = |found: &&CommittedOffset| serde_json::from_str::<OffsetMetadata>(&found.metadata).is_err();
+    let Some(epoch) = offsets.values().filter(is_foreign).map(|found| found.leader_epoch).max() else { return Ok(()) };
+    if epoch < 0 && describe_one(&job.source, group).await?.protocol_type.is_empty() {
+        return Ok(());
+    }
+
+    let message = format!("group {group} has the offsets of a consumer of {}, which this would move", job.from);
+    Err(OpsError::blocked(
+        message,
+        "choose a new --group; `logbus groups reset-offsets --create` can set where it starts",
+    ))
+}
+
+/// Fails if the job's group no longer has the offsets that it has `committed`.
+pub(super) async fn check_unchanged(job: &Job, committed: &[(At, CommittedOffset)]) -> Result<()> {
+    let (Resume::Group(group), false) = (&job.resume, committed.is_empty()) else { return Ok(()) };
+    let current = match job.source.committed(group, None).await {
+        Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(()),
+        result => result?,
+    };
+
+    let is_replaced = |(at, own): &(At, CommittedOffset)| matches!(current.get(at), Some(Ok(now)) if now.offset >= 0 && (now.offset, &now.metadata) != (own.offset, &own.metadata));
+    if !committed.iter().any(is_replaced) {
+        return Ok(());
+    }
+    Err(OpsError::blocked(
+        format!(
+            "another run has changed the progress of {} in group {group}, so records may have been sent twice",
+            job.from
+        ),
+        "let that run finish, and check the destination for duplicates",
+    ))
 }
 
 fn from_offsets(offsets: BTreeMap<i32, CommittedOffset>) -> Checkpoint {

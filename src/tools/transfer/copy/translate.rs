@@ -260,7 +260,11 @@ pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> Loc
         for (group, offsets) in source.groups.iter().filter(|(group, _)| seen.contains(group)) {
             if offsets.values().any(|each| offset_metadata::is_unfinished_copy(&each.metadata)) {
                 let fact = format!("the copy of group {group} is unfinished, and may send records twice");
-                result.shortfalls.push(Shortfall::new(Part::Groups, fact, "stop or finish that copy, and run the command again"));
+                result.shortfalls.push(Shortfall::new(
+                    Part::Groups,
+                    fact,
+                    "stop or finish that copy, and run the command again",
+                ));
             }
         }
         let active: Vec<&str> =
@@ -269,7 +273,11 @@ pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> Loc
             let groups = plural(active.len(), "group");
             let names = active.join(", ");
             let fact = format!("{groups} with members in the source may still move on: {names}");
-            result.shortfalls.push(Shortfall::new(Part::Groups, fact, "stop those consumers, and run the command again"));
+            result.shortfalls.push(Shortfall::new(
+                Part::Groups,
+                fact,
+                "stop those consumers, and run the command again",
+            ));
         }
         for (group, offsets) in translated {
             let kind = source.kind(group);

@@ -213,7 +213,8 @@ mod tests {
             ("cleanup.policy=compact retention.ms=5", true),
             ("", true),
         ] {
-            let mut expiry = Expiry::new(&configs("cleanup.policy=delete retention.ms=5"), 100).with_source(&configs(source));
+            let mut expiry =
+                Expiry::new(&configs("cleanup.policy=delete retention.ms=5"), 100).with_source(&configs(source));
             expiry.add(80, 1);
 
             assert_eq!(expiry.loss("t").is_some(), is_loss, "{source}");

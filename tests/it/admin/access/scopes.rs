@@ -40,7 +40,11 @@ impl Company {
             run(&prod, &format!("topics create {topic}"), "");
             run(&prod, &format!("produce {topic}"), &format!("{{\"secret\": \"of-{topic}\"}}\n"));
             for group in ["my-group", "zqgroup"] {
-                run(&prod, &format!("groups reset-offsets {group} --topic {topic} --to-earliest --create --execute"), "");
+                run(
+                    &prod,
+                    &format!("groups reset-offsets {group} --topic {topic} --to-earliest --create --execute"),
+                    "",
+                );
             }
         }
         connect.add_sink("my-sink", &[("topics", "mine")]);

@@ -100,9 +100,7 @@ fn an_edited_record_is_sent_again_with_its_own_schema() {
     console.apply(&json!({"type": "create_topic", "topic": "dlq", "partitions": 1}));
     let headers = json!([{"name": "kafka_dlt-original-topic", "value": "orders"}]);
     console.apply(&json!({"type": "produce", "topic": "dlq", "value": r#"{"total": "#, "headers": headers}));
-    let repair = |value: &str| {
-        json!({"type": "resend_record", "topic": "dlq", "partition": 0, "offset": 0, "to": "orders", "value": value})
-    };
+    let repair = |value: &str| json!({"type": "resend_record", "topic": "dlq", "partition": 0, "offset": 0, "to": "orders", "value": value});
     assert!(console.refusal(&repair("still broken"), 400).contains("does not fit the schema of orders-value"));
     console.apply(&repair(r#"{"total": 3}"#));
     let page = get(&broker, "/api/clusters/local/topics/orders/records?from=3").json();

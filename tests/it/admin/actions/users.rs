@@ -100,7 +100,9 @@ fn manages_users_without_ever_repeating_a_password() {
 #[test]
 fn a_change_of_the_daemons_own_credential_draws_a_warning() {
     let node = SecuredNode::start(&[], &[]);
-    for line in ["users set-scram admin -m sha-256", "users set-scram admin --execute", "users set-scram bob -m sha-256"] {
+    for line in
+        ["users set-scram admin -m sha-256", "users set-scram admin --execute", "users set-scram bob -m sha-256"]
+    {
         assert_eq!(node.run_as(ADMIN, line, "secret\n").code, 0);
     }
     let options = options(&node, "admin", "secret");

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use super::{BROKER_CONFIG, Cli};
 use crate::support::harness::{Broker, repository, wait_until};
 
-
 /// Runs a test on a broker that has 4 records in the two partitions of `orders`, and 2 in `audit`.
 pub(super) fn with_two_topics(test: impl FnOnce(&Cli<'_>)) {
     let (temp, broker) = (tempfile::tempdir().unwrap(), Broker::with(&BROKER_CONFIG));

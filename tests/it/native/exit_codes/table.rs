@@ -187,7 +187,10 @@ pub(crate) const TABLE: &[Row] = &[
         "tokens expire",
         "AAAA",
         true,
-        &[("AAAA --execute", "cannot expire the delegation token: Delegation Token requests are not allowed on PLAINTEXT")],
+        &[(
+            "AAAA --execute",
+            "cannot expire the delegation token: Delegation Token requests are not allowed on PLAINTEXT",
+        )],
     ),
     row(
         "partitions move-dir",

@@ -159,7 +159,11 @@ fn a_replay_keeps_unknown_fields_of_bare_protobuf_and_numbers_beyond_doubles() {
 #[test]
 fn a_named_format_sets_the_type_of_a_column_and_of_a_key_search() {
     let sandbox = Sandbox::new();
-    sandbox.feed(0, "produce d --create -k : --key-format integer --value-format double", "1:9.5\n2:100\n42:20\n4:NaN\n");
+    sandbox.feed(
+        0,
+        "produce d --create -k : --key-format integer --value-format double",
+        "1:9.5\n2:100\n42:20\n4:NaN\n",
+    );
     let query =
         |options: &str, statement: &str| sandbox.feed(0, &format!("sql -o csv --no-headers {options}"), statement);
     let ran = query("--value-format double --key-format long", "SELECT min(value), max(value) FROM d");

@@ -67,7 +67,11 @@ fn a_restore_is_refused_for_each_topic_that_loses_all_or_more_than_its_source() 
 
     let refused = destination.expect(1, "backup restore b --execute", "topic old may at once delete 1 record");
     let is_named = |topic| refused.err.contains(&format!("topic {topic} may"));
-    assert_eq!(["short", "idle", "gone", "mixed", "large"].map(is_named), [true, false, false, false, false], "{refused:?}");
+    assert_eq!(
+        ["short", "idle", "gone", "mixed", "large"].map(is_named),
+        [true, false, false, false, false],
+        "{refused:?}"
+    );
     assert_eq!(destination.done("topics list -o name"), "mixed\nshort\n");
 
     let line = "backup restore b --exclude old,short";

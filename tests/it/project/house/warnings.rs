@@ -5,7 +5,8 @@ use super::source::sources;
 #[test]
 fn only_the_warning_type_writes_the_prefix_of_a_warning() {
     let is_exempt = |module: &String| module == "tests" || module.ends_with("fixtures");
-    let writers = sources().into_iter().filter(|file| file.code.contains("\"warning:") && !file.module.iter().any(is_exempt));
+    let writers =
+        sources().into_iter().filter(|file| file.code.contains("\"warning:") && !file.module.iter().any(is_exempt));
 
     let paths = Vec::from_iter(writers.map(|file| file.path.display().to_string()));
     assert_eq!(paths, ["src/base/model/warning.rs"]);

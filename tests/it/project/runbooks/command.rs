@@ -51,7 +51,8 @@ fn values_and_names_are_passed_on_unchanged() {
     }
 
     let name = "--my 'own' $HOME\nhealthy: group";
-    let created = operator.expect("offset-reset", &["--topic", "orders", "--to-earliest", "--create", "--", name], 0, "fixed");
+    let created =
+        operator.expect("offset-reset", &["--topic", "orders", "--to-earliest", "--create", "--", name], 0, "fixed");
     assert!(!created.out.contains("\nhealthy: "), "{}", created.out);
     let hook = "printf %s \"$GROUP\" >name";
     operator.expect(

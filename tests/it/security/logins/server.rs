@@ -177,7 +177,10 @@ impl Server {
     pub fn set_password(&self, mechanism: &str, user: &str, password: &str) {
         let server = format!("127.0.0.1:{}", self.plain_port);
         let short = mechanism.trim_start_matches("SCRAM-").to_ascii_lowercase();
-        let done = run_with_stdin(&mut logbus(["users", "set-scram", user, "-m", &short, "--execute", "-b", &server]), password);
+        let done = run_with_stdin(
+            &mut logbus(["users", "set-scram", user, "-m", &short, "--execute", "-b", &server]),
+            password,
+        );
         assert_eq!(done.code, 0, "{}{}", done.out, done.err);
     }
 

@@ -47,7 +47,9 @@ pub(crate) struct ProduceBatchEntry {
 }
 
 impl From<ProduceBatchEntry> for ProduceRequest {
-    fn from(ProduceBatchEntry { partition_id, headers, key, value, timestamp, .. }: ProduceBatchEntry) -> ProduceRequest {
+    fn from(
+        ProduceBatchEntry { partition_id, headers, key, value, timestamp, .. }: ProduceBatchEntry,
+    ) -> ProduceRequest {
         ProduceRequest { partition_id, headers, key, value, timestamp }
     }
 }
@@ -90,7 +92,11 @@ fn entry_ids(entries: &[ProduceBatchEntry]) -> ApiResult<Vec<String>> {
         if !(1..=MAX_ID_LEN).contains(&id.chars().count()) {
             return Err(bad(format!("the id must have 1 to {MAX_ID_LEN} characters")));
         }
-        if seen.insert(id.clone()) { Ok(id.clone()) } else { Err(bad(format!("an earlier entry also has the id {id}"))) }
+        if seen.insert(id.clone()) {
+            Ok(id.clone())
+        } else {
+            Err(bad(format!("an earlier entry also has the id {id}")))
+        }
     };
     entries.iter().enumerate().map(id).collect()
 }

@@ -35,7 +35,11 @@ type Resolved = ApiResult<(Encoder, PayloadType, UsedSchema)>;
 
 /// Keeps plain data out of a topic that has a subject, because its consumers would fail on it. Data without a type gets
 /// the latest schema, as in Confluent's proxy, and text or JSON by name is refused.
-pub(super) async fn choose_topic_schemas(state: &ClusterContext, topic: &str, records: &mut [ApiResult<DecodedRecord>]) {
+pub(super) async fn choose_topic_schemas(
+    state: &ClusterContext,
+    topic: &str,
+    records: &mut [ApiResult<DecodedRecord>],
+) {
     for part in [Part::Key, Part::Value] {
         if !records.iter_mut().any(|record| plain_payload(record, part).is_some()) {
             continue;

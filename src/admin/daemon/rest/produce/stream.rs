@@ -37,7 +37,13 @@ const LINGER: Duration = Duration::from_secs(1);
 type Queued<'a> = (ApiResult<DecodedRecord>, SemaphorePermit<'a>);
 
 /// Starts producing the records of a request body, and returns the response body.
-pub(super) fn start(state: ClusterContext, revocation: Revocation, path: TopicPath, query: ProduceQuery, body: Body) -> Body {
+pub(super) fn start(
+    state: ClusterContext,
+    revocation: Revocation,
+    path: TopicPath,
+    query: ProduceQuery,
+    body: Body,
+) -> Body {
     let mut chunks = body.into_data_stream();
     // A client may send as many records as in an ordinary request before it reads a receipt.
     let (receipts, lines) = mpsc::channel(MAX_RECORDS);
@@ -185,7 +191,8 @@ mod tests {
         let body = Body::from_stream(stream::iter([Ok::<_, Infallible>(text)]).chain(stream::pending()));
         let path = TopicPath { cluster_id: "c".into(), topic_name: "t".into() };
         let (receipts, mut lines) = mpsc::channel(10);
-        run(&state, revoked, &path, ProduceQuery::default(), &mut body.into_data_stream(), receipts, idle_timeout).await;
+        run(&state, revoked, &path, ProduceQuery::default(), &mut body.into_data_stream(), receipts, idle_timeout)
+            .await;
         std::iter::from_fn(|| String::from_utf8(lines.try_recv().ok()?).ok()).collect()
     }
 

@@ -7,8 +7,8 @@ use crate::confirm::Confirmation;
 use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_ops::acls::{self, Acl, Entry, Operation, PatternType, Permission};
 use logbus_model::Warning;
+use logbus_ops::acls::{self, Acl, Entry, Operation, PatternType, Permission};
 
 /// Add ACLs that allow or deny operations
 #[derive(Debug, clap::Args)]

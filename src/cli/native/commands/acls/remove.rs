@@ -4,8 +4,8 @@ use super::{AclChange, Resources, others, parse_principal};
 use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_ops::acls::{Filter, Operation, PatternType, Permission};
 use logbus_actions::Mode;
+use logbus_ops::acls::{Filter, Operation, PatternType, Permission};
 
 /// Remove ACLs (dry run without --execute)
 #[derive(Debug, clap::Args)]

@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 
 use super::drain::{CommonArgs, distinct};
-use crate::note;
 use crate::actions::{Actions, print_notes};
 use crate::error::{CliError, Exit};
+use crate::note;
 use crate::output::print_out;
 use logbus_actions::brokers::UnregisterBrokers;
 use logbus_actions::configs::AlterConfigs;
 use logbus_actions::partitions::Goal;
 use logbus_actions::partitions::reassign::named;
+use logbus_actions::{Consent, Mode};
 use logbus_client::{Capability, Cluster, Topics};
 use logbus_model::{SuggestedCommand, Warning};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{Change, Resource};
 use logbus_ops::quorum::Quorum;
 use logbus_ops::{OpsError, cluster, log_dirs, restart};
-use logbus_actions::{Mode, Consent};
 
 const CORDON_CONFIG: &str = "cordoned.log.dirs";
 
@@ -54,7 +54,10 @@ impl Args {
         let state = connect.run(async |cluster| State::read(&cluster, &brokers).await)?;
         let goal = Goal::Drain(state.to_drain.clone());
         if !state.too_old.is_empty() {
-            note::warning(&Warning::effect(format!("{} may get new partitions until it stops: cordons need Kafka 4.3", named(&state.too_old))));
+            note::warning(&Warning::effect(format!(
+                "{} may get new partitions until it stops: cordons need Kafka 4.3",
+                named(&state.too_old)
+            )));
         }
         state.warn_about_quorum();
         if !execute {
@@ -184,7 +187,10 @@ impl State {
         let voters = self.voters_among(&self.running);
         if !voters.is_empty() {
             let effect = if self.loses_quorum() { "leaves no active controller" } else { "weakens the quorum" };
-            note::warning(&Warning::effect(format!("stopping {} {effect}, because the controller runs in the same process", named(&voters))));
+            note::warning(&Warning::effect(format!(
+                "stopping {} {effect}, because the controller runs in the same process",
+                named(&voters)
+            )));
         }
     }
 }

@@ -1,16 +1,16 @@
 //! The leader elections of `logbus brokers rebalance --leaders` and `demote`.
 
-use crate::note;
 use crate::actions::print_notes;
 use crate::commands::partitions::execute::Ran;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
+use crate::note;
 use crate::output::{Output, print_out};
 use logbus_actions::partitions::{ElectLeaders, Partitions};
-use logbus_model::{plural, Warning};
+use logbus_actions::{Consent, Mode};
+use logbus_model::{Warning, plural};
 use logbus_ops::elections::ElectionType;
 use logbus_planner::{Plan, Status};
-use logbus_actions::{Mode, Consent};
 
 /// Completes the preview of a plan with its elections. `purpose` follows "add --execute to".
 pub(super) fn preview(
@@ -31,7 +31,8 @@ pub(super) fn elect(
     Ran { exit, elections, .. }: &Ran,
     output: &Output,
 ) -> Result<Exit, CliError> {
-    let (report, _) = connect.act(ElectLeaders(ElectionType::Preferred, Partitions::of(elections.clone())), Mode::Run(Consent::Absent))?;
+    let (report, _) = connect
+        .act(ElectLeaders(ElectionType::Preferred, Partitions::of(elections.clone())), Mode::Run(Consent::Absent))?;
     let refused = report.items.iter().filter(|item| item.error.is_some()).count();
     print(&format!("{} got a new leader", plural(elections.len() - refused, "partition")), output)?;
     Ok(exit.or(if print_notes(&report) == Exit::Done { Exit::Done } else { Exit::Partly }))

@@ -8,12 +8,12 @@ use crate::output::{Output, print_out};
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_actions::Mode;
 use logbus_actions::partitions::ChangeThrottles;
 use logbus_ops::reassign::progress::{self, Progress};
 use logbus_ops::reassign::throttle::{self, Limits};
 use logbus_reassignment::inherited_rates::{self, InheritedRates};
 use logbus_reassignment::{PlanProgress, Plans};
-use logbus_actions::Mode;
 
 /// Set, show or remove replication throttles
 ///

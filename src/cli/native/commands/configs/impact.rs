@@ -3,8 +3,8 @@
 use crate::error::CliError;
 use crate::output::{Output, print_out};
 use logbus_actions::configs::impact::{min_isr_warning, removal_warning};
-use logbus_ops::configs::impact::Impact;
 use logbus_model::Warning;
+use logbus_ops::configs::impact::Impact;
 
 /// Prints the warnings of an impact. In a table preview, the records at risk are part of the result and go to stdout.
 pub(crate) fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), CliError> {

@@ -9,7 +9,7 @@ use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::configs::{AlterConfigs, impact::value_line};
-use logbus_actions::{Context, Report, Mode};
+use logbus_actions::{Context, Mode, Report};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::impact::Impact;
 use logbus_ops::configs::{Change, Resource};
@@ -111,7 +111,13 @@ fn apply(
     let resource = subject.resource();
     let mut actions = Actions::new(output, "alter", resource.kind.name(), dry_run)?;
     let (context, side) = connect.context_on(controllers)?;
-    change(&context, output, &mut actions, AlterConfigs { side, ..action(resource, changes) }, confirmation.mode(dry_run))?;
+    change(
+        &context,
+        output,
+        &mut actions,
+        AlterConfigs { side, ..action(resource, changes) },
+        confirmation.mode(dry_run),
+    )?;
     actions.finish("leave out --dry-run to apply the change")
 }
 

@@ -13,7 +13,7 @@ use crate::style::Style;
 use crate::table::Table;
 use crate::watch;
 use logbus_actions::connectors::{AlterOffsets, NewOffsets, OffsetsChange};
-use logbus_actions::{preview_or_run, Mode};
+use logbus_actions::{Mode, preview_or_run};
 use logbus_cli_common::terminal::cell;
 use logbus_connect::{Connector, Offsets, PartitionOffset, State};
 use logbus_model::plural;

@@ -10,7 +10,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
 use logbus_actions::connectors::{CreateConnector, UpdateConnector, UpdateResult};
-use logbus_actions::{preview_or_run, Mode};
+use logbus_actions::{Mode, preview_or_run};
 use logbus_connect::{Change, ConnectError, Definition, InvalidKey, NAME_KEY};
 
 /// The sources of a connector config.
@@ -145,7 +145,8 @@ impl UpdateArgs {
         let set = definition.config;
         let replaces_all = self.input.file.is_some();
         let action = UpdateConnector { name: name.clone(), connect_cluster, set, unset: self.unset, replaces_all };
-        let (report, UpdateResult { changes, unknown_keys }) = wait_for(ensure(&context, action, Mode::preview_unless(self.execute)))?;
+        let (report, UpdateResult { changes, unknown_keys }) =
+            wait_for(ensure(&context, action, Mode::preview_unless(self.execute)))?;
         for key in unknown_keys {
             crate::note::warning(&logbus_model::Warning::unused(format!("{key} is not set")));
         }

@@ -5,7 +5,7 @@ use crate::actions::Actions;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::connectors::{ChangeConnector, ConnectorChange};
-use logbus_actions::{preview_or_run, Mode};
+use logbus_actions::{Mode, preview_or_run};
 use logbus_connect::{Restart, Transition};
 
 /// The connectors that a command acts on.
@@ -84,14 +84,22 @@ impl Targets {
 
 impl TransitionArgs {
     pub(super) fn run(self, transition: Transition) -> Result<Exit, CliError> {
-        self.targets.change(ConnectorChange::Transition(transition), Mode::run_unless(self.dry_run), "remove --dry-run to apply")
+        self.targets.change(
+            ConnectorChange::Transition(transition),
+            Mode::run_unless(self.dry_run),
+            "remove --dry-run to apply",
+        )
     }
 }
 
 impl RestartArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let restart = self.task.map_or(if self.failed { Restart::Failed } else { Restart::All }, Restart::Task);
-        self.targets.change(ConnectorChange::Restart(restart), Mode::run_unless(self.dry_run), "remove --dry-run to restart")
+        self.targets.change(
+            ConnectorChange::Restart(restart),
+            Mode::run_unless(self.dry_run),
+            "remove --dry-run to restart",
+        )
     }
 }
 

@@ -28,7 +28,8 @@ pub(super) struct Selection {
 
 /// Refuses a range that cannot contain a record, and returns the timestamps that it selects.
 pub(super) fn check_range(from: Option<StartAt>, until: Option<Until>) -> Result<TimeRange, CliError> {
-    let empty = |reason: String, hint: &str| Err(CliError::usage(format!("the range is empty: {reason}")).with_hint(hint));
+    let empty =
+        |reason: String, hint: &str| Err(CliError::usage(format!("the range is empty: {reason}")).with_hint(hint));
     match (from, until) {
         (Some(StartAt::Latest), Some(Until::End | Until::Time(_))) => {
             return empty("it starts at the end".to_owned(), "leave out --from to start at the earliest offset");
@@ -137,7 +138,8 @@ pub(super) async fn resolve(
 }
 
 fn beyond_every_end(wanted: i64, ends: &[(At, i64)]) -> CliError {
-    let error = CliError::usage(format!("offset {} is beyond the end: {}", display::grouped(wanted), list_offsets(ends)));
+    let error =
+        CliError::usage(format!("offset {} is beyond the end: {}", display::grouped(wanted), list_offsets(ends)));
     if EPOCH_SECONDS.contains(&wanted) {
         error.with_hint(format!("for a Unix time, write --from @{wanted}"))
     } else {

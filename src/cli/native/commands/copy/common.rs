@@ -102,7 +102,10 @@ struct Since {
 
 impl Since {
     fn parse(text: &str) -> Result<Since, String> {
-        Ok(Since { text: text.trim().to_owned(), ms: parse_time(text)? })
+        Ok(Since {
+            text: text.trim().to_owned(),
+            ms: logbus_text::times::parse_cutoff_time(text, TimestampMs::now().0)?,
+        })
     }
 }
 
@@ -270,10 +273,13 @@ impl Common {
         Ok([source, destination])
     }
 
-    /// Keeps other processes from using `--state`.
-    pub(super) fn lock(&self, is_directory: bool) -> Result<Option<StateLock>, CliError> {
-        let path = self.state.as_ref().filter(|_| !self.dry_run);
-        Ok(path.map(|path| StateLock::take(path, is_directory)).transpose()?)
+    /// Keeps other processes from using the job's saved progress.
+    pub(super) fn lock(&self, job: &Job, is_directory: bool) -> Result<Option<StateLock>, CliError> {
+        Ok(match &self.state {
+            _ if self.dry_run => None,
+            Some(path) => Some(StateLock::take(path, is_directory)?),
+            None => StateLock::for_group(job)?,
+        })
     }
 }
 

@@ -85,7 +85,8 @@ impl FailbackArgs {
         let Failback { replacements, warnings } = planned?;
 
         let names = replacements.iter().map(|replacement| replacement.topic.name.clone()).collect();
-        let (mut report, deleted) = self.connect.act(DeleteTopics { names, if_exists: false }, Mode::preview_unless(self.execute))?;
+        let (mut report, deleted) =
+            self.connect.act(DeleteTopics { names, if_exists: false }, Mode::preview_unless(self.execute))?;
         report.warnings.extend(warnings);
 
         if self.execute {

@@ -13,7 +13,7 @@ use crate::reporter::Reporter;
 use crate::table::Table;
 use crate::{note, progress};
 use logbus_actions::connectors::{CreateConnector, UpdateConnector};
-use logbus_actions::{Context, Preview, Report, preview, Consent};
+use logbus_actions::{Consent, Context, Preview, Report, preview};
 use logbus_client::{Cluster, Properties};
 use logbus_connect::{CLASS_KEY, Config, ConnectClient, ConnectClusters, ConnectError, Definition, MASK, NAME_KEY};
 use logbus_findings::connectors::health;
@@ -109,7 +109,9 @@ pub(super) fn run(args: &CopyArgs, selection: Selection) -> Result<Exit, CliErro
     let connectors: Vec<Connector> = selected.into_iter().flatten().map(Connector::new).collect();
     let unused = plan.groups.is_none().then(|| mirror.connector_name("checkpoint"));
     let exit = match client {
-        Some(client) => block_on(submit(&client, &plan.template.destination, &connectors, unused, &args.common.output))??,
+        Some(client) => {
+            block_on(submit(&client, &plan.template.destination, &connectors, unused, &args.common.output))??
+        }
         None => print(&connectors, &args.common.output)?,
     };
 
@@ -256,7 +258,9 @@ async fn submit(
         submissions.push(progress::with_spinner("waiting for Kafka Connect", submission).await?);
     }
     if has_secrets(connectors) {
-        note::warning(&Warning::effect("Connect stores the secrets, and its API returns them; config providers avoid that"));
+        note::warning(&Warning::effect(
+            "Connect stores the secrets, and its API returns them; config providers avoid that",
+        ));
     }
     let mut has_started = false;
     for (Connector { name, .. }, submission) in connectors.iter().zip(submissions) {
@@ -271,7 +275,9 @@ async fn submit(
         && client.connector(&name).await.is_ok()
     {
         let delete = health::command("connect delete", client.cluster()).arg(&name);
-        note::warning(&Warning::observation(format!("connector {name} still translates offsets; `{delete}` removes it")));
+        note::warning(&Warning::observation(format!(
+            "connector {name} still translates offsets; `{delete}` removes it"
+        )));
     }
     actions.finish("")
 }

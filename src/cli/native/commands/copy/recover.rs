@@ -53,13 +53,12 @@ impl RecoverArgs {
         report::validate(&self.common.output)?;
         let plan = self.plan()?;
         let output = &self.common.output;
-        let _lock = self.common.lock(plan.has_pattern())?;
+        let _lock = self.common.lock(&plan.template, plan.has_pattern())?;
         let interrupt = Interrupt::listen()?;
         let (preflight, finished) = block_on(async {
             let preflight = super::preflight(&plan, &interrupt).await?;
             let bar = Bar::new();
-            let finished =
-                copy_once(&plan, &preflight, interrupt.flag(), &mut |progress| bar.show(&progress)).await;
+            let finished = copy_once(&plan, &preflight, interrupt.flag(), &mut |progress| bar.show(&progress)).await;
             bar.finish();
             Ok::<_, CliError>((preflight, finished?))
         })??;

@@ -64,7 +64,7 @@ impl RedriveArgs {
         // The rehearsal finds them before anything is sent.
         options.requires_schemas = true;
 
-        let _lock = self.common.lock(false)?;
+        let _lock = self.common.lock(&job, false)?;
         let bar = Bar::new();
         let interrupt = Interrupt::listen()?;
         let outcome = block_on(async {

@@ -16,11 +16,11 @@ use crate::table::Table;
 use logbus_cli_common::terminal::line_for_err;
 use logbus_log::check::{LogDir, Replica, Unverified};
 use logbus_log::files::{META_PROPERTIES_FILE, parse_dir_name, read_partition_metadata};
+use logbus_model::Warning;
 use logbus_model::{Offset, plural};
 use logbus_offline::comparison::{Comparison, have_same_latest_records};
 use logbus_offline::dump::DumpError;
 use logbus_record_io::dump_log::problem_json;
-use logbus_model::Warning;
 
 #[derive(Serialize)]
 struct Row {
@@ -242,19 +242,29 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
     let name = longest.replica.display();
     let mut lines = vec![format!("The longest intact replica is {name}.")];
     if !longest.problems.is_empty() {
-        lines.push(Warning::observation(format!("it has {} too; see above", plural(longest.problems.len(), "problem"))).line());
+        lines.push(
+            Warning::observation(format!("it has {} too; see above", plural(longest.problems.len(), "problem"))).line(),
+        );
     }
 
     for row in rows {
         let other = row.replica.display();
         if let Some(from) = row.only_here_from {
-            lines.push(Warning::observation(format!("{other} has records from offset {from} on that {name} lacks; keep a copy of it"
-            )).line());
+            lines.push(
+                Warning::observation(format!(
+                    "{other} has records from offset {from} on that {name} lacks; keep a copy of it"
+                ))
+                .line(),
+            );
         }
         match row.same_latest_records {
             Some(true) => lines.push(format!("{other} differs from it only in what compaction has removed.")),
-            Some(false) => lines.push(Warning::observation(format!("some keys have another latest record in {other} than in {name}; keep a copy of both"
-            )).line()),
+            Some(false) => lines.push(
+                Warning::observation(format!(
+                    "some keys have another latest record in {other} than in {name}; keep a copy of both"
+                ))
+                .line(),
+            ),
             None => {}
         }
         if let Some(at) = row.fills_gap_at
@@ -264,9 +274,13 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
             )).line());
         }
         if row.first_offset < longest.first_offset && row.last_offset.is_some() {
-            lines.push(Warning::observation(format!("{other} has records below offset {}, where {name} starts",
-                longest.first_offset
-            )).line());
+            lines.push(
+                Warning::observation(format!(
+                    "{other} has records below offset {}, where {name} starts",
+                    longest.first_offset
+                ))
+                .line(),
+            );
         }
     }
     lines
@@ -281,7 +295,11 @@ fn log_start_warning(comparison: &Comparison, replicas: &[Replica], longest: &Re
     }
 
     let certainty = if start == known { "were" } else { "were probably" };
-    Some(Warning::observation(format!("the records below offset {start} {certainty} deleted, and a copy of the replica serves them unless \
+    Some(
+        Warning::observation(format!(
+            "the records below offset {start} {certainty} deleted, and a copy of the replica serves them unless \
          it gets that log start offset"
-    )).line())
+        ))
+        .line(),
+    )
 }

@@ -7,12 +7,12 @@ use crate::confirm;
 use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::Mode;
 use logbus_actions::features::{LevelChange, UpdateFeatures};
 use logbus_client::Cluster;
 use logbus_ops::cluster::Side;
 use logbus_ops::features::{self, METADATA_VERSION, UpgradeType};
 use logbus_state::controller::changes_metadata_format;
-use logbus_actions::Mode;
 
 /// Arguments shared by `upgrade` and `downgrade`.
 #[derive(Debug, clap::Args)]

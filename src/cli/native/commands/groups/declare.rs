@@ -9,8 +9,8 @@ use crate::confirm;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::{Context, Mode};
 use logbus_actions::groups::DeclareGroups;
+use logbus_actions::{Context, Mode};
 use logbus_lag::{Declaration, DeclaredRole};
 
 /// Declare a group a service or a job, or ignore it; without a name, list the roles

@@ -5,7 +5,7 @@ use crate::connection::{ConnectionArgs, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::groups::{DeleteGroup, DeleteOffsets};
-use logbus_actions::{preview_or_run, Mode};
+use logbus_actions::{Mode, preview_or_run};
 
 /// Delete groups that have no members
 #[derive(Debug, clap::Args)]
@@ -53,7 +53,9 @@ impl Args {
         let results = block_on(async {
             let mut results = Vec::new();
             for group in &self.groups {
-                results.push(preview_or_run(&context, DeleteGroup(group.clone()), Mode::preview_unless(self.execute)).await);
+                results.push(
+                    preview_or_run(&context, DeleteGroup(group.clone()), Mode::preview_unless(self.execute)).await,
+                );
             }
             match &results[..] {
                 [Err(error), rest @ ..] if rest.iter().all(Result::is_err) => Err(error.clone()),
@@ -73,7 +75,10 @@ impl Args {
 impl OffsetsArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let actions = Actions::new(&self.output, "delete", "offset", !self.execute)?;
-        actions.finish_with(&self.connect.act(self.action(), Mode::preview_unless(self.execute))?.0, "add --execute to delete")
+        actions.finish_with(
+            &self.connect.act(self.action(), Mode::preview_unless(self.execute))?.0,
+            "add --execute to delete",
+        )
     }
 
     pub(crate) fn action(&self) -> DeleteOffsets {

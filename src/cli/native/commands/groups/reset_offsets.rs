@@ -13,8 +13,8 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
-use logbus_actions::{Report, Mode};
 use logbus_actions::groups::{OffsetChanges, Reset, ResetOffsets};
+use logbus_actions::{Mode, Report};
 use logbus_client::Cluster;
 use logbus_model::{TimestampMs, plural};
 use logbus_ops::groups::origin::Origin;
@@ -164,7 +164,10 @@ impl Args {
             && !self.topics.is_empty()
         {
             let unselected = offsets.keys().filter(|(topic, partition)| !self.selects(topic, *partition));
-            note_unused_rows(unselected.map(|(topic, _)| topic.clone()).collect(), "partitions that --topic leaves out");
+            note_unused_rows(
+                unselected.map(|(topic, _)| topic.clone()).collect(),
+                "partitions that --topic leaves out",
+            );
         }
 
         // Reject invalid output options before anything is changed.
@@ -174,7 +177,8 @@ impl Args {
         // An eviction disrupts running consumers, so --execute is not enough for it.
         let is_confirmed = self.yes || (self.execute && !self.evict);
         let origin = file.map(|text| self.to.origin(&text)).filter(|origin| *origin != Origin::default());
-        let (report, reset) = self.connect.act(ResetOffsets { origin, ..self.reset(scope, to) }, Mode::preview_unless(is_confirmed))?;
+        let (report, reset) =
+            self.connect.act(ResetOffsets { origin, ..self.reset(scope, to) }, Mode::preview_unless(is_confirmed))?;
 
         if self.execute && !is_confirmed && report.has_changes {
             return self.preview_eviction();
@@ -203,7 +207,9 @@ impl Args {
     }
 
     fn selects(&self, topic: &str, partition: i32) -> bool {
-        self.topics.iter().any(|(name, only)| name == topic && only.as_ref().is_none_or(|only| only.contains(&partition)))
+        self.topics
+            .iter()
+            .any(|(name, only)| name == topic && only.as_ref().is_none_or(|only| only.contains(&partition)))
     }
 
     /// Returns the partitions that the options select. An offsets file names its own.

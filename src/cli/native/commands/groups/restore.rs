@@ -8,8 +8,8 @@ use crate::actions::print_notes;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use logbus_actions::groups::{OffsetChanges, OffsetsSource, RestoreOffsets};
 use logbus_actions::Mode;
+use logbus_actions::groups::{OffsetChanges, OffsetsSource, RestoreOffsets};
 
 /// Restore a group's offsets from before a reset; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]
@@ -87,7 +87,10 @@ impl CloneArgs {
 impl Common {
     fn run(self, source: OffsetsSource) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, style| OffsetChanges::default().table(style))?;
-        let (report, changes) = self.connect.act(RestoreOffsets { source, undo_file: self.backup, is_forced: self.force }, Mode::preview_unless(self.execute))?;
+        let (report, changes) = self.connect.act(
+            RestoreOffsets { source, undo_file: self.backup, is_forced: self.force },
+            Mode::preview_unless(self.execute),
+        )?;
         let moves: Vec<_> = changes.partitions.iter().map(|change| &change.offsets).collect();
         let names = || moves.iter().map(|row| format!("{}-{}", row.topic, row.partition)).collect();
         let shown = json!({ "group": changes.group, "moves": moves });

@@ -14,6 +14,10 @@ pub(super) fn check_owns(manifest: &Manifest) -> Result<(), CliError> {
     let (message, hint) = if manifest.owns_nothing {
         let hint = "list the prefixes that this manifest owns, or remove `owns` to describe the whole cluster";
         ("`owns` is empty, so nothing may be changed".to_owned(), hint)
+    } else if owns.iter().any(String::is_empty) && owns.iter().any(|prefix| !prefix.is_empty() && !prefix.contains(':'))
+    {
+        let hint = "check for an unset variable; to own the whole cluster, remove the other prefixes";
+        ("`owns` has an empty prefix beside others, and that would cover every name".to_owned(), hint)
     } else if let Some(pattern) = owns.iter().find(|prefix| prefix.ends_with('*') && !prefix.contains(':')) {
         (format!("`owns` has prefixes, not patterns such as {pattern}"), "remove the `*`")
     } else if let Some(principal) = owns.iter().find(|prefix| prefix.starts_with("user:")) {

@@ -69,7 +69,7 @@ impl Args {
             }
 
             polls += 1;
-            if self.count.is_some_and(|count| polls >= count) {
+            if self.count.is_some_and(|count| polls >= count) || crate::watch::is_out_closed() {
                 return Ok(Exit::Done);
             }
             std::thread::sleep(self.interval);

@@ -6,8 +6,8 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use logbus_actions::partitions::Partitions;
 use logbus_actions::partitions::elect::{ElectLeaders, elected, table};
+use logbus_actions::{Consent, Mode};
 use logbus_ops::elections::ElectionType;
-use logbus_actions::{Mode, Consent};
 
 /// Run a preferred or unclean leader election
 #[derive(Debug, clap::Args)]
@@ -36,7 +36,8 @@ pub(crate) struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         self.output.validate(&[(); 0], |_, _| table(&[]))?;
-        let (report, elections) = self.connect.act(self.action()?, Mode::new(self.dry_run, Consent::from_flag(self.execute)))?;
+        let (report, elections) =
+            self.connect.act(self.action()?, Mode::new(self.dry_run, Consent::from_flag(self.execute)))?;
         let names = || elected(&elections).iter().map(|(topic, partition)| format!("{topic}:{partition}")).collect();
         if elections.is_empty() && self.output.is_table() {
             print_out("No partition needs an election.\n")?;

@@ -13,7 +13,7 @@ use crate::output::{Output, print_out};
 use logbus_actions::partitions::reassign::{by_name, summary};
 use logbus_actions::partitions::throttle::down_broker_lines;
 use logbus_actions::partitions::{Goal, Reassign, Reassignment};
-use logbus_actions::{Report, Undo, Mode, Consent};
+use logbus_actions::{Consent, Mode, Report, Undo};
 use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, plural};

@@ -7,7 +7,7 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_actions::partitions::MoveToLogDirs;
-use logbus_actions::{preview_or_run, Mode};
+use logbus_actions::{Mode, preview_or_run};
 use logbus_client::At;
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::reassign::name;
@@ -54,7 +54,8 @@ impl Args {
         let context = self.connect.context()?;
         self.output.validate(&[(); 0], |_, _| table(&[], ""))?;
         crate::change::note_run(self.dry_run);
-        let (report, codes) = block_on(preview_or_run(&context, MoveToLogDirs(wanted), Mode::run_unless(self.dry_run)))??;
+        let (report, codes) =
+            block_on(preview_or_run(&context, MoveToLogDirs(wanted), Mode::run_unless(self.dry_run)))??;
         let results: Vec<MoveResult> = codes
             .iter()
             .map(|(((topic, partition), broker), code)| MoveResult {

@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::note;
 use crate::display;
-use logbus_model::Warning;
+use crate::note;
 use logbus_cli_common::terminal;
+use logbus_model::Warning;
 use logbus_reassignment::Update;
 
 /// The time without progress after which the command warns.
@@ -45,7 +45,9 @@ impl Bar {
         let is_stalled = update.stalled_for >= STALL_WARNING;
         if !std::mem::replace(&mut self.has_warned, is_stalled) && is_stalled {
             let reason = update.waiting.as_deref().unwrap_or("check `logbus isr` and `logbus brokers throttle`");
-            self.bar.suspend(|| note::warning(&Warning::retry(format!("the reassignment has made no progress for a minute: {reason}"))));
+            self.bar.suspend(|| {
+                note::warning(&Warning::retry(format!("the reassignment has made no progress for a minute: {reason}")))
+            });
         }
     }
 }

@@ -185,7 +185,8 @@ async fn check_no_record_subject(topic: &str, registry: &RegistryClient) -> Resu
     };
     let Some(other) = subjects.iter().find(is_of_record) else { return Ok(()) };
 
-    let error = CliError::failed(format!("topic {topic} has the subject {other}, but no {}", Part::Value.subject(topic)));
+    let error =
+        CliError::failed(format!("topic {topic} has the subject {other}, but no {}", Part::Value.subject(topic)));
     let other = logbus_model::shell_word(other);
     Err(error.with_hint(format!("add --subject {other} to encode the values, or --raw to send them unchanged")))
 }

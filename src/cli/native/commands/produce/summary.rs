@@ -83,7 +83,8 @@ impl Args {
         let mut reporter = Reporter::new(&Output::json());
         if self.output.is_some() {
             let Totals { records, bytes, expired, lines, .. } = sent;
-            let summary = json!({"topic": self.topic, "records": records, "bytes": bytes, "expired": expired, "lines": lines});
+            let summary =
+                json!({"topic": self.topic, "records": records, "bytes": bytes, "expired": expired, "lines": lines});
             reporter.show("produced", &summary, Vec::new, |_, _| Table::new(&[]))?;
         }
         for (fact, hint) in self.unsent(sent) {
@@ -123,7 +124,10 @@ impl Args {
         };
 
         match &self.file {
-            Some(file) => format!("to send the rest, replace -f with a pipe from `{filter} {}`", shell_word(&file.to_string_lossy())),
+            Some(file) => format!(
+                "to send the rest, replace -f with a pipe from `{filter} {}`",
+                shell_word(&file.to_string_lossy())
+            ),
             None => format!("to send the rest, pass the same input through `{filter}`"),
         }
     }

@@ -1,16 +1,16 @@
 //! Completes, validates and saves a profile, for `create`, `import` and `set`.
 
-use crate::note;
 use crate::client_file;
 use crate::error::CliError;
+use crate::note;
 use crate::output::print_out;
 use crate::route::RouteOptions;
-use logbus_model::Warning;
 use logbus_client::{ClientConfig, ClientError, Guard, Properties};
 use logbus_client_files::{BOOTSTRAP, Draft, Privileged};
 use logbus_connect::{ConnectClusters, URL_CONFIG};
 use logbus_lag::Policy;
 use logbus_machine::profiles::Profiles;
+use logbus_model::Warning;
 use logbus_records::{FORMAT_CONFIGS, FormatRules, MASK_CONFIG};
 use logbus_registry::RegistryClient;
 use logbus_settings::{Color, add_guards};

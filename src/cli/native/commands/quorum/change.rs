@@ -7,11 +7,11 @@ use crate::confirm;
 use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::Mode;
 use logbus_actions::quorum::{AddVoter, RemoveVoter};
 use logbus_client::Properties;
 use logbus_model::Uuid;
 use logbus_ops::quorum;
-use logbus_actions::Mode;
 
 /// Add a controller to the quorum as a voter
 ///

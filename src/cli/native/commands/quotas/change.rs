@@ -5,9 +5,9 @@ use crate::actions::Actions;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::Mode;
 use logbus_actions::quotas::AlterQuotas;
 use logbus_ops::quotas::parse_value;
-use logbus_actions::Mode;
 
 /// Set quotas
 #[derive(Debug, clap::Args)]
@@ -77,7 +77,9 @@ impl UnsetArgs {
 fn refuse_mistaken_name(name: &str) -> Result<(), CliError> {
     if name.contains('*') || name == "<default>" {
         let error = CliError::usage(format!("a quota for {name} would apply only to that exact name"));
-        return Err(error.with_hint("use --default-user or --default-client for all, or add --force if you mean the name"));
+        return Err(
+            error.with_hint("use --default-user or --default-client for all, or add --force if you mean the name")
+        );
     }
     crate::commands::users::refuse_principal(name)
 }

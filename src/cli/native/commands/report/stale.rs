@@ -19,8 +19,7 @@ const UNKNOWN_AGE: &str = "its records may have arrived later than their timesta
 
 /// Find topics and groups that appear to be unused
 #[derive(Debug, clap::Args)]
-#[command(
-    after_help = "A topic is stale if it received no records within --older-than and no client consumes it.
+#[command(after_help = "A topic is stale if it received no records within --older-than and no client consumes it.
 Only logbus brokers report consumers without a group, for the last five minutes. A group is stale
 if it has no members and its topics were deleted, receive no records, or have records that it has
 not consumed. If the subscriptions of any group are unknown, no topic is reported as stale.
@@ -33,8 +32,7 @@ rule out. It stops at a topic that is in use again.
 
 Examples:
   logbus report stale --older-than 90d
-  logbus report stale --script delete.sh         write a deletion script to review and run"
-)]
+  logbus report stale --script delete.sh         write a deletion script to review and run")]
 pub(crate) struct Args {
     /// Report topics that received no records for this long
     #[arg(long, value_name = "TIME", default_value = "30d", value_parser = display::parse_duration)]

@@ -1,12 +1,11 @@
 //! The options, the output and the exit code that all runbooks share.
 
-use std::io::Write as _;
 use std::time::Duration;
 
 use crate::connection::{ConnectionArgs, block_on};
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::Output;
+use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_cli_common::interrupt::Interrupt;
 use logbus_model::visible_line;
@@ -36,7 +35,8 @@ impl Common {
     pub(crate) fn run(&self, runbook: &impl Runbook) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, _| Table::new(&COLUMNS))?;
         let context = self.connect.context()?;
-        let mut on_line = |line: &Line| self.print(line.kind.name(), &line.text);
+        // A failed write must not end the runbook between two steps. The last line fails too, and reports it.
+        let mut on_line = |line: &Line| drop(self.print(line.kind.name(), &line.text));
         crate::change::note_run(!self.execute);
         let run = Run::new(context, self.execute, self.step_timeout, &mut on_line);
         let interrupt = Interrupt::listen()?;
@@ -47,15 +47,16 @@ impl Common {
         self.output.is_table() && !self.output.is_arranged()
     }
 
-    fn print(&self, kind: &str, text: &str) {
+    fn print(&self, kind: &str, text: &str) -> Result<(), CliError> {
         // Control characters are escaped even in a pipe, so that a name cannot forge a result.
         let text = crate::follow_up::complete(&format!("{kind}: {}", visible_line(text)));
 
-        // On a closed pipe, `print_out` would exit with 0, even between two steps.
-        let is_printed = self.prints_lines() && writeln!(std::io::stdout(), "{text}").is_ok();
+        let written = if self.prints_lines() { print_out(&format!("{text}\n")) } else { Ok(()) };
+        let is_printed = self.prints_lines() && written.is_ok() && !crate::watch::is_out_closed();
         if !is_printed && self.execute {
             note!("{text}");
         }
+        written
     }
 
     fn finish(&self, report: Report) -> Result<Exit, CliError> {
@@ -66,7 +67,7 @@ impl Common {
             self.output.show("runbook", &report, ids, |_, _| table(&report))?;
         } else if outcome != Outcome::Failed {
             let hint = if outcome == Outcome::Preview { "; add --execute to run these steps" } else { "" };
-            self.print(outcome.name(), &format!("{summary}{hint}"));
+            self.print(outcome.name(), &format!("{summary}{hint}"))?;
         }
 
         match report.conclusion.error {

@@ -9,12 +9,12 @@ use crate::error::{CliError, Exit};
 use crate::note;
 use crate::output::{Output, print_out};
 use crate::reporter::Reporter;
+use logbus_actions::Mode;
 use logbus_actions::schemas::ImportSchemas;
 use logbus_cli_common::terminal::cell;
 use logbus_client::text_file::decoded;
 use logbus_model::{Warning, plural};
 use logbus_registry::backup::{self, Backup};
-use logbus_actions::Mode;
 
 const MAX_FILE_BYTES: u64 = 1 << 30;
 
@@ -94,7 +94,8 @@ impl ImportArgs {
         let backup =
             Backup::parse(&text).map_err(|error| CliError::from(error).about(&self.file.display().to_string()))?;
         warn_of_unparsable(&backup);
-        let (report, ()) = wait_for(ensure(&self.registry.context()?, ImportSchemas(backup), Mode::preview_unless(self.execute)))?;
+        let (report, ()) =
+            wait_for(ensure(&self.registry.context()?, ImportSchemas(backup), Mode::preview_unless(self.execute)))?;
         actions.finish_with(
             &report,
             if report.has_changes { "add --execute to import" } else { "there is nothing to import" },

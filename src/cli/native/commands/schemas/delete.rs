@@ -4,8 +4,8 @@ use super::options::{Registry, Version, wait_for};
 use crate::actions::Actions;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::{preview_or_run, Mode};
 use logbus_actions::schemas::DeleteSchemas;
+use logbus_actions::{Mode, preview_or_run};
 
 /// Delete a subject or a version; shows it unless --execute is given
 #[derive(Debug, clap::Args)]
@@ -36,7 +36,8 @@ impl Args {
         let mut actions = Actions::new(&self.output, "delete", "subject", !self.execute)?;
         let version = self.version.map(|version| version.0);
         let action = DeleteSchemas { subject: self.subject.clone(), version, permanent: self.permanent };
-        let (report, ()) = wait_for(preview_or_run(&self.registry.context()?, action, Mode::preview_unless(self.execute)))?;
+        let (report, ()) =
+            wait_for(preview_or_run(&self.registry.context()?, action, Mode::preview_unless(self.execute)))?;
         actions.report(&report)?;
         actions.all_succeeded("subject", [self.subject]);
         actions.finish("add --execute to delete")

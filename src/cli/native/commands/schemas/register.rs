@@ -10,10 +10,10 @@ use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
+use logbus_actions::Mode;
 use logbus_actions::schemas::{RegisterSchema, incompatible};
 use logbus_cli_common::terminal::cell;
 use logbus_registry::check::rejections;
-use logbus_actions::Mode;
 
 /// The options of both commands.
 #[derive(Debug, clap::Args)]
@@ -70,8 +70,8 @@ impl RegisterArgs {
         let definition = options.definition(file)?;
         let file = file.display().to_string();
         let action = RegisterSchema { subject: subject.clone(), definition, file, normalize: self.normalize };
-        let (report, found) =
-            wait_for(ensure(&context, action, Mode::run_unless(self.dry_run))).map_err(|error| self.candidate.explain(error))?;
+        let (report, found) = wait_for(ensure(&context, action, Mode::run_unless(self.dry_run)))
+            .map_err(|error| self.candidate.explain(error))?;
         actions.report(&report)?;
         actions.all_succeeded("subject", [subject.clone()]);
         let Some(found) = found else { return actions.finish("remove --dry-run to register") };

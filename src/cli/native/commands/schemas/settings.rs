@@ -8,8 +8,8 @@ use crate::actions::Actions;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_actions::{preview_or_run, Mode};
 use logbus_actions::schemas::{ChangeSetting, SettingValue};
+use logbus_actions::{Mode, preview_or_run};
 use logbus_registry::{Compatibility, Setting};
 
 const MODES: [&str; 4] = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"];

@@ -15,9 +15,9 @@ use logbus_kafka_tools::node::storage_scram;
 use logbus_log::LogError;
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatError, FormatRequest, VoterEndpoint, format_storage};
+use logbus_model::Warning;
 use logbus_model::{Properties, TimestampMs, Uuid};
 use logbus_wire::records::metadata::MetadataRecord;
-use logbus_model::Warning;
 
 /// Format a node's log directories
 ///

@@ -10,10 +10,10 @@ use crate::output::{Listing, print_out};
 use crate::table::Table;
 use crate::{confirm, display, watch};
 use logbus_log::files::META_PROPERTIES_FILE;
+use logbus_model::Warning;
 use logbus_model::{CollectRows as _, SortRows as _, SuggestedCommand, TimestampMs, TopicPartition, format, plural};
 use logbus_removal::{DeleteCause, DiskUsage};
 use logbus_set_aside::{Entry, Error, Restored, list, preview_restore, restore};
-use logbus_model::Warning;
 
 /// List, restore or discard records that the broker has set aside
 ///

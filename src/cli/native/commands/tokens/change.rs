@@ -10,9 +10,9 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::tokens::{ChangeExpiry, CreateToken, ExpiryChange};
+use logbus_actions::{Consent, Mode};
 use logbus_model::base64_decode;
 use logbus_ops::tokens::Principal;
-use logbus_actions::{Mode, Consent};
 
 /// Create a delegation token
 #[derive(Debug, clap::Args)]
@@ -96,7 +96,8 @@ impl CreateArgs {
         let action = CreateToken { owner: self.owner, renewers: self.renewers, max_life_ms: millis(self.max_life) };
         if self.dry_run {
             let actions = Actions::new(&self.output, "create", "token", true)?;
-            return actions.finish_with(&self.connect.act(action, Mode::Preview)?.0, "leave out --dry-run to create it");
+            return actions
+                .finish_with(&self.connect.act(action, Mode::Preview)?.0, "leave out --dry-run to create it");
         }
         self.output.validate(&[(); 0], |_, style| table(&[], true, style))?;
         let (report, token) = self.connect.act(action, Mode::Run(Consent::Absent))?;

@@ -12,7 +12,7 @@ use crate::table::{Side, Table};
 use logbus_actions::groups::{DeclareGroups, DeleteGroup, ResetOffsets};
 use logbus_actions::partitions::{CancelReassignments, ChangeThrottles, ElectLeaders, Goal, Partitions, Reassign};
 use logbus_actions::topics::DeleteTopics;
-use logbus_actions::{ActionError, AnyAction, Confirm, Context, Dialog, Consent};
+use logbus_actions::{ActionError, AnyAction, Confirm, Consent, Context, Dialog};
 use logbus_findings::Finding;
 use logbus_lag::Declaration;
 use logbus_model::{TimestampMs, Warning};
@@ -246,7 +246,11 @@ fn skip_record(skip: SkipRecord) -> ResetOffsets {
 
 fn declare_group(DeclareGroup { group, role, limit }: DeclareGroup) -> Result<DeclareGroups, CliError> {
     let declaration = role.map(|role| Declaration::parse(role, limit.as_deref()));
-    Ok(DeclareGroups { pattern: group, declaration: declaration.transpose().map_err(CliError::usage)?, is_forced: false })
+    Ok(DeclareGroups {
+        pattern: group,
+        declaration: declaration.transpose().map_err(CliError::usage)?,
+        is_forced: false,
+    })
 }
 
 fn preview_of(operation: Operation, dialog: Dialog, undoes: Option<u64>) -> Preview {

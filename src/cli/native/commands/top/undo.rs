@@ -4,7 +4,7 @@ use crate::commands::undo::rules;
 use crate::error::CliError;
 use logbus_actions::journal::{ClusterIdentity, Entry, Journal, Step, preview_command, undo_command};
 use logbus_actions::undo::{self, LaterChanges};
-use logbus_actions::{ActionError, Confirm, Context, Dialog, Report, Risk, with_connection_options, Consent};
+use logbus_actions::{ActionError, Confirm, Consent, Context, Dialog, Report, Risk, with_connection_options};
 use logbus_model::Warning;
 
 /// Previews the undo of the change with this number in the journal.

@@ -4,14 +4,14 @@ use crate::actions::Actions;
 use crate::commands::configs;
 use crate::commands::configs::set;
 use crate::commands::partitions::execute::ExecuteArgs;
-use crate::confirm::Confirmation;
+use crate::confirm::{self, Confirmation};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::{AnyAction, Mode};
 use logbus_actions::configs::AlterConfigs;
 use logbus_actions::partitions::Goal;
 use logbus_actions::topics::AddPartitions;
+use logbus_actions::{AnyAction, Mode};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{Change, Resource};
 
@@ -56,7 +56,7 @@ impl Args {
         }
         let mut actions = Actions::new(&self.output, "alter", "topic", self.dry_run)?;
         let resource = Resource::topic(&self.topic);
-        let mode = self.confirmation.mode(self.dry_run);
+        let mut mode = self.confirmation.mode(self.dry_run);
         let changes = self.config_changes();
         // The partitions come first, because they always need consent, and `undo last` can revert only the configs.
         if let Some(action) = self.add_partitions() {
@@ -67,7 +67,12 @@ impl Args {
                     measures_impact: false,
                     side: Side::Brokers,
                 };
-                self.connect.act(configs, Mode::Preview)?.0.errors().next().cloned().map_or(Ok(()), Err)?;
+                let (preview, _) = self.connect.act(configs, Mode::Preview)?;
+                preview.errors().next().cloned().map_or(Ok(()), Err)?;
+                if preview.is_risky() && !self.confirmation.yes {
+                    let partitions = AddPartitions { topic: self.topic.clone(), count: action.count };
+                    mode = Mode::Run(confirm::together(&[self.connect.act(partitions, Mode::Preview)?.0, preview])?);
+                }
             }
             let (report, _) = self.connect.act(action, mode)?;
             actions.report(&report)?;

@@ -6,10 +6,10 @@ use crate::actions::Actions;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::Mode;
 use logbus_actions::topics::DeleteTopics;
 use logbus_client::{Metadata, Topic, Topics, glob_matches};
 use logbus_ops::topic_patterns::is_pattern;
-use logbus_actions::Mode;
 
 /// Delete topics and their records
 #[derive(Debug, clap::Args)]

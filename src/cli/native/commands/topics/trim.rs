@@ -4,11 +4,11 @@ use crate::actions::print_notes;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
+use logbus_actions::Mode;
 use logbus_actions::topics::trim::{TrimTopic, table};
 use logbus_model::TimestampMs;
 use logbus_ops::records::TrimTo;
 use logbus_text::times::parse_cutoff_time;
-use logbus_actions::Mode;
 
 /// Delete a topic's oldest records, up to an offset or a time
 #[derive(Debug, clap::Args)]

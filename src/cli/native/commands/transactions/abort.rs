@@ -4,8 +4,8 @@ use crate::actions::Actions;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::transactions::AbortTransaction;
 use logbus_actions::Mode;
+use logbus_actions::transactions::AbortTransaction;
 
 /// Abort an open transaction (dry run without --execute)
 ///

@@ -78,7 +78,9 @@ impl SetArgs {
         let SetArgs { user, iterations, connect, .. } = self;
         let mode = self.confirmation.mode(self.dry_run);
         let (report, ()) = match self.mechanism.map(Into::into) {
-            Some(mechanism) => connect.act(AlterCredential(user, Change::Set { mechanism, iterations, password }), mode)?,
+            Some(mechanism) => {
+                connect.act(AlterCredential(user, Change::Set { mechanism, iterations, password }), mode)?
+            }
             None => connect.act(SetPassword { user, iterations, password }, mode)?,
         };
         actions.finish_with(&report, "leave out --dry-run to set it")

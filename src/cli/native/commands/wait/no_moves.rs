@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::note;
 use crate::connection::ConnectionArgs;
+use crate::note;
 use logbus_actions::partitions::throttle::{cleared_line, down_broker_lines};
 use logbus_client::Cluster;
 use logbus_findings::wait::{self, Condition};
-use logbus_model::{plural, Warning};
+use logbus_model::{Warning, plural};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::progress::Progress;
 use logbus_reassignment::Plans;

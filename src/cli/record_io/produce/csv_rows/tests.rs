@@ -55,7 +55,10 @@ fn a_schema_gives_the_columns_their_types() {
 
     assert_eq!(
         rows(b"n,ok,zip,day\n12,TRUE,12345,2026-01-02\n,false,,\n", &options).unwrap(),
-        [r#"2 - {"n":12,"ok":true,"zip":"12345","day":"2026-01-02"}"#, r#"3 - {"n":null,"ok":false,"zip":"","day":null}"#]
+        [
+            r#"2 - {"n":12,"ok":true,"zip":"12345","day":"2026-01-02"}"#,
+            r#"3 - {"n":null,"ok":false,"zip":"","day":null}"#
+        ]
     );
 }
 

@@ -8,7 +8,7 @@ use crate::partitions::placement;
 use crate::partitions::throttle::rate_argument;
 use crate::{ActionError, Report, Result, list};
 use logbus_client::Cluster;
-use logbus_model::{SortRows as _, plural, Warning};
+use logbus_model::{SortRows as _, Warning, plural};
 use logbus_ops::configs::impact::min_isr_above;
 use logbus_ops::reassign::throttle;
 use logbus_planner::{LeftOut, Move, Plan};
@@ -38,8 +38,9 @@ pub(super) async fn report(cluster: &Cluster, output: &mut Reassignment, activit
             // Their rates go with them, unless other topics need those.
             limits.brokers.retain(|_, _| !limits.whole_topics.is_empty());
             let topics = list(limits.moved_topics);
-            warnings
-                .push(Warning::effect(format!("this removes the throttled replicas of {topics}, as left by an earlier reassignment")));
+            warnings.push(Warning::effect(format!(
+                "this removes the throttled replicas of {topics}, as left by an earlier reassignment"
+            )));
         }
         let takes_part =
             |id: &i32| plan.brokers.iter().any(|b| b.broker_id == *id && b.sends_bytes + b.receives_bytes > 0);

@@ -39,7 +39,10 @@ impl Transfer {
     /// Starts the writer, for a manifest that already has this run.
     pub(super) fn start(output: Output, mut manifest: Manifest, snapshot: Snapshot, names: Vec<String>) -> Transfer {
         let remaining = remaining_offsets(&names, &snapshot);
-        remaining.iter().filter(|(_, offsets)| **offsets == 0).for_each(|(name, _)| finish_topic(&mut manifest, &snapshot, name));
+        remaining
+            .iter()
+            .filter(|(_, offsets)| **offsets == 0)
+            .for_each(|(name, _)| finish_topic(&mut manifest, &snapshot, name));
 
         // A checkpoint rewrites the manifest, whose size grows with the number of partitions.
         let checkpoint_interval = match &output {
@@ -185,7 +188,8 @@ impl Transfer {
     async fn check_tombstones(&mut self, cluster: &Cluster, chunk: &Chunk) {
         let Chunk { at, offsets, batches, was_deleted, .. } = chunk;
         let Some(compacted) = self.snapshot.compacted.get(&at.0) else { return };
-        let has_holes = !was_deleted && batches.iter().map(Batch::record_count).sum::<i64>() < offsets.end - offsets.start;
+        let has_holes =
+            !was_deleted && batches.iter().map(Batch::record_count).sum::<i64>() < offsets.end - offsets.start;
 
         if has_holes
             && self.manifest.partition(at).is_some_and(|partition| partition.records > 0)

@@ -107,9 +107,11 @@ fn out_of_order(name: &str, target: &TargetTopic) -> Option<Shortfall> {
 
 /// Reports a compacted topic that lacks offsets before the point in time. Later values may have replaced them.
 fn compacted_away(name: &str, stored: &Topic, target: &TargetTopic) -> Option<Shortfall> {
-    let has_holes = target.partitions.iter().any(|each| each.survey.end_offset.is_some_and(|end| each.survey.records < end));
+    let has_holes =
+        target.partitions.iter().any(|each| each.survey.end_offset.is_some_and(|end| each.survey.records < end));
     let is_compacted = has_policy(&stored.source_configs().effective(), "compact");
-    let fact = format!("{name} is compacted, so --until lacks any key whose earlier value was removed before the backup ran");
+    let fact =
+        format!("{name} is compacted, so --until lacks any key whose earlier value was removed before the backup ran");
     (has_holes && is_compacted)
         .then(|| Shortfall::new(Part::Records, fact, "--allow-incomplete accepts that").in_topic(name))
 }

@@ -94,8 +94,11 @@ pub(super) async fn inspect(
                 })
                 .collect();
             let probe = (end.min(partition.records) - 1, !target.replaces_timestamps);
-            let survey =
-                Survey::new(options.before_ms, offsets, Some(probe)).with_retention(&configs, &source, TimestampMs::now().0);
+            let survey = Survey::new(options.before_ms, offsets, Some(probe)).with_retention(
+                &configs,
+                &source,
+                TimestampMs::now().0,
+            );
             target.partitions.push(TargetPartition { survey, start, end, producer: None });
         }
         targets.insert(from.clone(), target);
@@ -315,7 +318,9 @@ impl TargetTopic {
         }
         if stored.pruned_records() > 0 {
             let records = plural(format::grouped(stored.pruned_records()), "older record");
-            warnings.push(Warning::observation(format!("the backup of {name} lacks {records} that `backup prune` removed")));
+            warnings.push(Warning::observation(format!(
+                "the backup of {name} lacks {records} that `backup prune` removed"
+            )));
         }
         warnings
     }

@@ -94,10 +94,24 @@ impl Copier {
                 // Anything written to the destination from now on comes from another producer.
                 stored.ends.clear();
             }
-            state::save(&self.job.resume, &self.job.source, &self.job.from, &stored).await?;
+            self.store(&stored).await?;
             self.save_lasting_copy(&stored).await?;
         }
         (self.state, self.saved_at, self.has_unsaved_progress) = (state, Instant::now(), false);
+        Ok(())
+    }
+
+    /// Saves a checkpoint, unless another run has saved its own since the last one. No lock reaches other machines.
+    async fn store(&mut self, checkpoint: &Checkpoint) -> Result<()> {
+        let job = &self.job;
+        state::check_unchanged(job, &self.committed).await?;
+
+        // A commit that fails may still have been stored.
+        self.committed.clear();
+        state::save(&job.resume, &job.source, &job.from, checkpoint).await?;
+        if matches!(job.resume, Resume::Group(_)) {
+            self.committed = checkpoint.committed_offsets(&job.from)?;
+        }
         Ok(())
     }
 

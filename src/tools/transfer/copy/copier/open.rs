@@ -38,6 +38,7 @@ impl Copier {
         // Without a store, only this process knows the progress.
         let in_memory = (!self.state.done.is_empty()).then(|| self.state.clone());
         let loaded = state::load(&job).await?.or(in_memory);
+        self.committed.clear();
         let is_first_run = loaded.is_none();
         let saved = match loaded {
             Some(saved) => self.applicable(saved, &source, destination.as_ref()).await?,

@@ -6,11 +6,11 @@ use crate::actions::{Actions, print_lines, print_notes};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::Mode;
 use logbus_actions::partitions::throttle::cleared_line;
 use logbus_actions::partitions::{CancelReassignments, Partitions, reassign};
 use logbus_client::At;
 use logbus_ops::reassign::name;
-use logbus_actions::Mode;
 
 const APPLY_HINT: &str = "add --execute to cancel";
 
@@ -50,8 +50,9 @@ impl Args {
         let prior_throttles = self.plan.as_deref().map(reassign::read_prior_throttles).transpose()?.flatten();
         let named = (!self.partitions.is_empty()).then(|| Partitions::of(self.partitions));
         let partitions = named.or(plan.map(|plan| Partitions::of(plan.into_keys()))).unwrap_or_default();
-        let (mut report, cancelled) =
-            self.connect.act(CancelReassignments { partitions, prior_throttles }, Mode::preview_unless(self.execute))?;
+        let (mut report, cancelled) = self
+            .connect
+            .act(CancelReassignments { partitions, prior_throttles }, Mode::preview_unless(self.execute))?;
 
         if !actions.is_human_readable() {
             actions.all_succeeded("partition", cancelled.started.iter().map(name));

@@ -5,19 +5,19 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use crate::note;
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
+use crate::note;
 use crate::output::{Listing, print_out};
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_model::Warning;
 use logbus_actions::partitions::reassign;
 use logbus_actions::partitions::throttle::{cleared_line, down_broker_lines};
 use logbus_client::Cluster;
 use logbus_client::shortfall::{Part, Shortfall};
+use logbus_model::Warning;
 use logbus_ops::Result as OpsResult;
 use logbus_ops::reassign::apply;
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
@@ -112,7 +112,9 @@ impl Args {
             note!("note: only this machine sees this plan");
         }
         if progress.iter().any(|plan| plan.is_stopped) {
-            note::warning(&Warning::observation("no process runs the plan; to resume: logbus partitions reassign resume"));
+            note::warning(&Warning::observation(
+                "no process runs the plan; to resume: logbus partitions reassign resume",
+            ));
         }
         match &plans.unread {
             Some(unread) if unread.is_fault() => reporter.add_error(Part::Reassignments, unread.error()),

@@ -5,8 +5,8 @@ use crate::commands::partitions::execute::parse_rate;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::partitions::ThrottlePlan;
 use logbus_actions::Mode;
+use logbus_actions::partitions::ThrottlePlan;
 
 /// Change the rate of the running plan
 #[derive(Debug, clap::Args)]
