@@ -71,10 +71,13 @@ fn parse_time_in(text: &str, now_ms: i64, local_zone: fn() -> TimeZone) -> Resul
         format!("`{text}` is not a time such as 2026-11-22T14:00:00Z, `yesterday 14:00+01:00`, @1700000000 or -1h")
     })?;
 
-    let is_local_utc = || Timestamp::from_millisecond(ms).is_ok_and(|at| local_zone().to_offset(at) == Offset::UTC);
-    if parse::is_pasted_local_time(trimmed) && !is_local_utc() {
+    if parse::is_pasted_local_time(trimmed)
+        && let Ok(at) = Timestamp::from_millisecond(ms)
+        && let local = local_zone().to_offset(at)
+        && local != Offset::UTC
+    {
         return Err(format!(
-            "`{text}` may be local time or UTC, which differ here; add its zone, as in `{trimmed} UTC`"
+            "`{text}` may be local time or UTC; add its zone after it: {local} for this machine's, or UTC"
         ));
     }
     Ok(ms)
@@ -185,7 +188,7 @@ mod tests {
     fn a_time_from_a_log_needs_its_zone_where_local_time_is_not_utc() {
         let parse = |text: &str| parse_time_in(text, 0, || Offset::from_hours(1).unwrap().to_time_zone());
 
-        for text in ["[2026-11-22 01:00:00,000]", "Nov 22, 2026 @ 01:00:00.000"] {
+        for text in ["[2026-11-22 01:00:00,000]", "2026-11-22 01:00:00,000", "Nov 22, 2026 @ 01:00:00.000"] {
             assert!(parse(text).unwrap_err().contains("add its zone"), "{text}");
             assert_eq!(parse(&format!("{text} CET")), Ok(1_795_305_600_000), "{text}");
         }

@@ -191,10 +191,10 @@ fn new_risk(shown: &Impact, now: &Impact) -> Option<String> {
 }
 
 impl AlterConfigs {
-    /// Refuses to unset a group config that does not exist, which brokers accept.
+    /// Refuses to unset a config that no topic or group has, which brokers accept.
     async fn check_unset_names(&self, cluster: &Cluster) -> Result<()> {
         let unset = Vec::from_iter(self.changes.iter().filter(|(_, change)| *change == Change::Unset));
-        if self.resource.kind != ResourceType::Group || unset.is_empty() {
+        if !matches!(self.resource.kind, ResourceType::Topic | ResourceType::Group) || unset.is_empty() {
             return Ok(());
         }
 
@@ -205,9 +205,9 @@ impl AlterConfigs {
             );
         }
         match unset.into_iter().find(|(name, _)| !entries.iter().any(|entry| entry.name == *name)) {
-            Some((name, _)) => Err(ActionError::failed(format!("groups have no config `{name}`"))
+            Some((name, _)) => Err(ActionError::failed(format!("{} has no config `{name}`", self.resource))
                 .with_code(ErrorCode::InvalidConfig)
-                .with_hint("`logbus configs describe --group GROUP --all` lists their configs")),
+                .with_hint("`logbus configs describe` lists the configs with --all")),
             None => Ok(()),
         }
     }

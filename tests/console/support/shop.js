@@ -117,7 +117,8 @@ async function addHostileNames(sandbox) {
     `${JSON.stringify({ [HOSTILE]: HOSTILE }).replace("{", '{"big":12345678901234567890,')}\n`,
   );
   const options = "--topic hostile --to-latest --execute -C production".split(" ");
-  for (const group of [HOSTILE, "g".repeat(240)]) await sandbox.run(["groups", "reset-offsets", group, "--create", ...options]);
+  for (const group of [HOSTILE, "g".repeat(240)])
+    await sandbox.run(["groups", "reset-offsets", group, "--create", ...options]);
 }
 
 /** Opens a transaction that stays open. */

@@ -53,7 +53,7 @@ fn a_cluster_that_hangs_is_never_healthy_and_hides_no_other() {
 #[test]
 fn history_is_recorded_without_a_browser_and_kept_across_restarts() {
     let (broker, data) = (Broker::start(), tempfile::tempdir().unwrap());
-    run(&broker, "produce t", "a\nb\nc\n");
+    run(&broker, "produce t --create", "a\nb\nc\n");
     run(&broker, "groups reset-offsets g --topic t --to-earliest --create --execute", "");
     let args = ["-b", &broker.bootstrap(), "--name", "main", "--data-dir", data.path().to_str().unwrap()];
     let mut daemon = AdminDaemon::start(&args);

@@ -13,6 +13,7 @@ fn the_name_of_a_topic_is_no_pattern_in_a_deletion() {
 
     assert_eq!(run(&broker, "kafka-topics --delete --topic x.y").code, 0);
     assert_eq!(run(&broker, "kafka-topics --delete --topic x.y").code, 1);
+    assert_eq!(run(&broker, "kafka-topics --delete --topic x.y,other").code, 1);
     assert_eq!(run(&broker, "kafka-topics --list").out, "x-y\nxzy\n");
 
     assert_eq!(run(&broker, "kafka-topics --delete --topic x.*").code, 0);

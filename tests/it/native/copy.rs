@@ -147,7 +147,7 @@ fn dead_letters_return_to_their_origin_topic_once() {
 
 /// A dead letter is often byte-identical to its original, which is still in the destination topic.
 #[test]
-fn redrive_sends_a_dead_letter_equal_to_its_original_and_skips_expired_ones() {
+fn redrive_sends_a_dead_letter_equal_to_its_original_and_reports_expired_ones_once() {
     let broker = Broker::start();
     done(&broker, "topics create orders");
     done(&broker, "topics create dead");
@@ -163,6 +163,7 @@ fn redrive_sends_a_dead_letter_equal_to_its_original_and_skips_expired_ones() {
     assert_eq!((&second["copied"], &second["already_there"]), (&7.into(), &0.into()));
     again(3);
     done(&broker, "topics trim dead --all --yes");
+    assert_eq!(run(&broker, "redrive dead").code, 4);
     assert_eq!(counts(&done(&broker, "redrive dead -o json"))["read"], 0);
 }
 

@@ -150,7 +150,9 @@ fn the_preview_of_skipping_a_record_does_not_count_the_marker_before_it() {
     done(&broker, "topics create t -p 1");
     let load = "--topic t --num-records 3 --record-size 10 --throughput -1 --transactional-id x";
     done(&broker, &format!("kafka-producer-perf-test {load} --bootstrap-server {}", broker.bootstrap()));
-    assert!(wait_until(|| run(&broker, "groups reset-offsets g --topic t --to-latest --export").out == "t,0,4\n"));
+    assert!(wait_until(
+        || run(&broker, "groups reset-offsets g --topic t --to-latest --create --export").out == "t,0,4\n"
+    ));
     TestClient::connect(&broker.bootstrap()).produce("t", 0, batch_of(b"bad", TimestampMs::now()));
     let preview = || run(&broker, "groups reset-offsets g --topic t:0 --to-offset 5").out;
 

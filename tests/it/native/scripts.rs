@@ -187,7 +187,8 @@ fn an_empty_or_mistyped_name_does_not_exit_with_0() {
         ("redrive other --group=", 2, "--group is empty"),
         ("partitions reassign cancel --partition otehr:0 --execute", 1, "otehr"),
         ("partitions reassign cancel --partition other:7 --execute", 1, "other-7 does not exist"),
-        ("configs unset --group other consumer.sesion.timeout.ms", 1, "groups have no config"),
+        ("configs unset --group other consumer.sesion.timeout.ms", 1, "has no config"),
+        ("configs unset --topic other retention.mss", 1, "has no config"),
         ("copy team-a team-b --verify --partitions 7", 2, "has no partition 7"),
         ("backup create saved --group otehr", 4, "group otehr has no committed offsets"),
         ("brokers throttle --rate 9MB --topic other --topic otehr", 1, "otehr"),
@@ -232,10 +233,13 @@ fn a_refusal_names_the_risks_of_both_parts_of_a_change() {
 fn an_empty_prefix_beside_others_prunes_nothing() {
     let site = Site::start();
     std::fs::write(site.home.path().join("m.json"), r#"{"owns": ["team-", ""], "topics": {}}"#).unwrap();
+    std::fs::write(site.home.path().join("a.json"), r#"{"owns": ["team-"], "topics": {}}"#).unwrap();
+    std::fs::write(site.home.path().join("b.json"), r#"{"owns": [""], "topics": {}}"#).unwrap();
 
-    let refused = site.run("apply -f m.json --prune --execute", "");
-
-    assert!(refused.code == 1 && refused.err.contains("an empty prefix beside others"), "{refused:?}");
+    for files in ["m.json", "a.json b.json"] {
+        let refused = site.run(&format!("apply -f {files} --prune --execute"), "");
+        assert!(refused.code == 1 && refused.err.contains("an empty prefix beside others"), "{refused:?}");
+    }
 }
 
 #[test]
@@ -249,6 +253,9 @@ fn a_copy_does_not_take_over_the_group_of_a_consumer() {
     site.done("groups reset-offsets start --topic other --to-latest --create --execute");
     site.done("copy other fresh --create-topics --group start");
     assert_eq!(site.done("consume fresh --until end"), "");
+
+    let refused = site.run("redrive other team-a --group start", "");
+    assert!(refused.code == 1 && refused.err.contains("belongs to a copy of other to topic fresh"), "{refused:?}");
 }
 
 #[test]

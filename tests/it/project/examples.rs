@@ -153,7 +153,7 @@ const SETUP: &[&str] = &[
     "logbus topics create shipments",
     "logbus topics create clicks orders old-clicks -p 3",
     "logbus quotas set --user alice --client-id reports producer_byte_rate=1024",
-    "logbus topics create orders.DLT orders-copy suspicious mirror -p 3",
+    "logbus topics create orders.DLT orders-copy suspicious mirror replay -p 3",
     // Fills the partition whose files the examples dump.
     "logbus produce clicks -p 0 < events.jsonl",
     "logbus produce orders < events.jsonl",
@@ -236,19 +236,21 @@ impl Sandbox {
         command_result(self.shell(line, &self.bootstrap).output().unwrap())
     }
 
-    /// Runs a line briefly, kills it, and asserts that it was still running.
-    fn run_briefly(&self, line: &str) {
+    /// Runs a line briefly, and kills it. Returns its errors if it had ended by itself.
+    fn run_briefly(&self, line: &str) -> Option<String> {
+        let errors = self.path().join("stderr");
         let mut child = self
             .shell(&format!("exec {line}"), &self.bootstrap)
             .stdout(Stdio::null())
-            .stderr(Stdio::null())
+            .stderr(std::fs::File::create(&errors).unwrap())
             .spawn()
             .unwrap();
+
         std::thread::sleep(Duration::from_millis(1500));
         let ended = child.try_wait().unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
-        assert!(ended.is_none(), "{line} exited early: {ended:?}");
+        ended.map(|status| format!("ended early with {status}\n{}", std::fs::read_to_string(errors).unwrap()))
     }
 }
 
@@ -262,28 +264,34 @@ impl Drop for Sandbox {
 fn every_example_runs() {
     let sandbox = Sandbox::new();
     let mut skipped = 0;
+    let mut failures = Vec::new();
     let mut slow: Vec<(Duration, String)> = Vec::new();
     for (path, lines) in all() {
         for line in lines {
             let begun = Instant::now();
             let expect = |ran: &CommandResult, codes: &[i32]| {
-                assert!(codes.contains(&ran.code), "{path}: {line}\nexit {}\n{}{}", ran.code, ran.out, ran.err);
+                (!codes.contains(&ran.code)).then(|| format!("exit {}\n{}{}", ran.code, ran.out, ran.err))
             };
-            match handling_for(&line) {
+            let failure = match handling_for(&line) {
                 // Skip this one, because the later examples need the cluster.
-                _ if line == "logbus cluster stop" => {}
+                _ if line == "logbus cluster stop" => None,
                 Handling::ExitCodes(codes) => expect(&sandbox.run(&line), codes),
                 Handling::Cleanup(cleanup) => {
-                    expect(&sandbox.run(&line), &[0]);
-                    expect(&sandbox.run(cleanup), &[0]);
+                    expect(&sandbox.run(&line), &[0]).or_else(|| expect(&sandbox.run(cleanup), &[0]))
                 }
                 Handling::LongRunning => sandbox.run_briefly(&line),
                 Handling::ExtraArgs(more) => sandbox.run_briefly(&format!("{line} {more}")),
-                Handling::Skip(_) => skipped += 1,
-            }
+                Handling::Skip(_) => {
+                    skipped += 1;
+                    None
+                }
+            };
+            failures.extend(failure.map(|failure| format!("{path}: {line}\n{failure}")));
             slow.push((begun.elapsed(), line));
         }
     }
+
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(skipped <= MAX_SKIPPED, "{skipped} examples cannot run here");
     slow.sort();
     let longest = slow.iter().rev().take(5).map(|(took, line)| format!("{took:.1?} {line}")).collect::<Vec<_>>();

@@ -41,7 +41,8 @@ pub(super) fn lacks_zone(text: &str) -> bool {
 
 /// Returns whether a text is in the form of Kafka's logs or Kibana, which show local time without its zone.
 pub(super) fn is_pasted_local_time(text: &str) -> bool {
-    (text.starts_with('[') || text.contains(" @ ")) && lacks_zone(text)
+    let has_comma_millis = text.rsplit_once(',').is_some_and(|(_, millis)| millis.parse::<u16>().is_ok());
+    (text.starts_with('[') || has_comma_millis || text.contains(" @ ")) && lacks_zone(text)
 }
 
 /// Parses a date, a time of day or both, with an optional zone.

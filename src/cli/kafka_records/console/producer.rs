@@ -392,7 +392,7 @@ async fn send(
             }
             Err(Stop::Exit(signal.exit_code()))
         }
-        None if delivered < number as u64 || is_any_truncated => Err(Stop::Exit(1)),
+        None if delivered < number || is_any_truncated => Err(Stop::Exit(1)),
         None => Ok(()),
     }
 }

@@ -419,10 +419,9 @@ async fn matching_topics(cluster: &Cluster, options: &Options) -> Result<Vec<Str
     let mut names: Vec<String> = shown.map(|topic| topic.name).collect();
 
     // As a pattern, `x.y` also matches `x-y`. A change must not reach topics that the user did not mean.
-    if let Some(name) = options.value("topic")?.filter(|name| TopicName::new(name).is_ok())
-        && (options.has("delete") || options.has("alter"))
-    {
-        names.retain(|other| other == name);
+    let listed = Vec::from_iter(options.value("topic")?.unwrap_or_default().split(',').map(str::trim));
+    if (options.has("delete") || options.has("alter")) && listed.iter().all(|name| TopicName::new(name).is_ok()) {
+        names.retain(|name| listed.contains(&name.as_str()));
     }
     names.sort_rows();
     Ok(names)

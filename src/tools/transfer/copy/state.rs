@@ -290,6 +290,8 @@ impl Checkpoint {
             _ if saved_source.is_in_other_cluster(source) => format!("from cluster {}", cluster(&saved_source)),
             Some((saved, now)) if saved.is_in_other_cluster(now) => format!("to cluster {}", cluster(saved)),
             Some((saved, now)) if saved.topic != now.topic => format!("to topic {}", saved.topic),
+            // Only a redrive has no destination.
+            None if let Some(saved) = &self.destination => format!("to topic {}", saved.topic),
             _ => return Ok(()),
         };
         Err(OpsError::blocked(

@@ -158,7 +158,7 @@ fn a_position_beyond_the_end_is_reported() {
     for (from, warnings) in [
         ("2", json!([])),
         ("3", json!(["offset 3 is beyond the end of t"])),
-        ("2200-01-01", json!(["the start time is after the last record of t"])),
+        ("2200-01-01T00:00Z", json!(["the start time is after the last record of t"])),
     ] {
         assert_eq!(page(&daemon, "t", &format!("from={from}"))["warnings"], warnings, "{from}");
     }

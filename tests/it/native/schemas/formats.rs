@@ -168,7 +168,7 @@ fn a_named_format_sets_the_type_of_a_column_and_of_a_key_search() {
         |options: &str, statement: &str| sandbox.feed(0, &format!("sql -o csv --no-headers {options}"), statement);
     let ran = query("--value-format double --key-format long", "SELECT min(value), max(value) FROM d");
     assert_eq!((ran.out.as_str(), ran.err.as_str()), ("9.5,100.0\n", ""));
-    assert!(query("--raw", "SELECT count(*) FROM d WHERE key = '42'").err.contains("--key-format"));
+    assert!(sandbox.feed(4, "sql --raw", "SELECT count(*) FROM d WHERE key = '42'").err.contains("--key-format"));
     assert!(sandbox.exits(4, "consume d --key-format integer --key abc").err.contains("`abc` is not valid"));
     sandbox.out("topics create empty");
     assert!(query("--key-format long", "DESCRIBE empty").out.contains("key,INTEGER"));

@@ -138,8 +138,7 @@ def check_snapshot(c: Check, snapshot: Any) -> None:
 
 @row("top", situations=BOTH_USERS_UP_AND_DOWN, smoke=True)
 def top_once(c: Check) -> None:
-    # The offsets of the offline partition are missing.
-    check_snapshot(c, c.json("top --once", exit=4 if c.down and not c.limited else 0))
+    check_snapshot(c, c.json("top --once", exit=5 if c.down else 0))
 
 
 @row("top")

@@ -16,7 +16,7 @@ use tokio::runtime::{Handle, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::cleanup::{self, Lease};
-use crate::error::CliError;
+use crate::error::{CliError, Exit};
 use logbus_cli_common::terminal;
 use logbus_machine::local_cluster::{Signal, nodes};
 use logbus_model::TimestampMs;
@@ -146,7 +146,9 @@ impl Sandbox {
 
         let output = fs::read(&path).map_err(|e| CliError::file("read", &path, &e))?;
         let output = String::from_utf8_lossy(&output);
-        if !status.success() {
+
+        // A diagnosis is meant to find the demo's incident.
+        if !status.success() && status.code() != Some(Exit::ConditionFails as i32) {
             let error = CliError::failed(format!("`{line}` failed in the demo ({status})"));
             return Err(error.with_details(output.lines().map(str::to_owned).collect()).into());
         }

@@ -33,6 +33,7 @@ pub(super) fn read(paths: &[PathBuf], prune: bool) -> Result<Manifest, CliError>
     }
 
     if owners.len() > 1 {
+        pruning::check_owns(&whole)?;
         owners.iter().try_for_each(|(path, part)| check_share(path, part, &whole.cluster, prune))?;
     }
     Ok(whole)

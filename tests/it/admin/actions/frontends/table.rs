@@ -216,7 +216,7 @@ pub(super) const ROWS: &[Row] = &[
         ..ADMIN
     },
     Row {
-        setup: &["users set-scram x"],
+        setup: &["users set-scram x --execute"],
         cli: "users delete-scram x --execute",
         rest: "DELETE users/x",
         console: r#"{"type": "delete_user", "user": "x"}"#,
