@@ -45,8 +45,7 @@ fn values_and_names_are_passed_on_unchanged() {
     operator.expect("offset-reset", &["--shift-by", "-2", "--backup=--execute", "billing"], 0, "fixed");
     assert_eq!((committed(&operator), operator.dir.path().join("--execute").is_file()), (7, true));
     // An unset variable must not select all topics.
-    operator.expect("offset-reset", &["billing", "--to-latest", "--topic", ""], 1, "failed");
-    for invalid in [&["--step-timeout", "soon"][..], &["--step-timeout"], &["other"]] {
+    for invalid in [&["--topic", ""][..], &["--step-timeout", "soon"], &["--step-timeout"], &["other"]] {
         assert_eq!(operator.run("offset-reset", &[&["billing", "--to-latest"], invalid].concat()).code, 2);
     }
 
