@@ -148,6 +148,26 @@ fn a_key_goes_where_the_other_producers_of_its_topic_put_it() {
 }
 
 #[test]
+fn a_redrive_and_a_copy_by_key_place_keys_as_the_destinations_producers_do() {
+    let site = Site::with_topics("dead redriven copied manual -p 6");
+    site.expect(0, "produce dead -k :", &keyed_lines(30));
+
+    for (topic, line) in [("redriven", "redrive dead redriven"), ("copied", "copy dead copied --by-key --append")] {
+        site.expect(0, &format!("produce {topic} -k : -X partitioner=consistent_random"), &keyed_lines(30));
+        site.expect(0, line, "");
+
+        let mut places = site.read(topic, "{key}/{partition}");
+        assert_eq!(places.len(), 60, "{line}");
+        places.dedup();
+        assert_eq!(places.len(), 30, "{line}");
+    }
+
+    site.expect(0, "produce manual -k : -p 5", &keyed_lines(60));
+    site.refuse("redrive dead manual --group other", "", "--keep-partition");
+    assert_eq!(site.read("manual", "{key}").len(), 60);
+}
+
+#[test]
 fn a_tombstone_reaches_each_partition_that_has_the_key() {
     let site = Site::with_topics("t -p 4");
     for (partition, key) in [(0, "gone"), (1, "kept"), (3, "gone")] {

@@ -175,7 +175,12 @@ impl Action for ResendRecord {
         }
 
         let count = topics::fetch(&context.cluster, &self.destination).await?.partitions.len() as i32;
-        let old_partition = origin.map_or(self.partition, |origin| origin.partition(count, self.partition, old_key));
+        let old_partition = match (origin.map(|origin| origin.partition(count)), old_key) {
+            (None, _) => Some(self.partition),
+            (Some(None), Some(key)) => super::partition_of(context, &self.destination, key, count).await?,
+            (Some(named), _) => named,
+        };
+        let old_partition = old_partition.unwrap_or(self.partition % count.max(1));
 
         let record = self.edit(context, &original).await?;
         let new_key = record.data[Part::Key as usize].as_deref().filter(|key| Some(*key) != old_key);

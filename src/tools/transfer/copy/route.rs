@@ -1,6 +1,6 @@
 //! Chooses the destination topic and partition of a record.
 
-use logbus_model::{TopicName, partition_for_key};
+use logbus_model::TopicName;
 use logbus_records::ORIGIN_HEADERS;
 use logbus_wire::batch::{Header, Record};
 
@@ -19,8 +19,7 @@ pub enum Route {
 pub enum Partitioning {
     /// The same partition number as in the source.
     Keep,
-    /// By key hash, as the default producer partitioner does. Records without a key are placed by their source
-    /// partition.
+    /// By key, as the destination's producers do. Records without a key are placed by their source partition.
     ByKey,
 }
 
@@ -51,9 +50,9 @@ impl Origin {
         Some(Origin { topic: topic.to_owned(), partition })
     }
 
-    /// Returns the partition, out of `count`, to which a record of the dead-letter partition `from` returns.
-    pub fn partition(&self, count: i32, from: i32, key: Option<&[u8]>) -> i32 {
-        Partitioning::ByKey.target(count, from, key, self.partition)
+    /// Returns the partition that its headers name, if that is one of `count`.
+    pub fn partition(&self, count: i32) -> Option<i32> {
+        self.partition.filter(|partition| (0..count).contains(partition))
     }
 }
 
@@ -84,17 +83,4 @@ pub(super) fn original_partition<'a>(
     let value = headers.filter(|header| header.key == name.as_bytes()).last()?.value?;
     let as_text = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
     as_text.or_else(|| Some(i32::from_be_bytes(value.try_into().ok()?)))
-}
-
-impl Partitioning {
-    /// Returns the destination partition. This must be deterministic, because recovery uses it to find records that
-    /// were copied before a kill. `original` is the partition that a dead letter came from.
-    pub(super) fn target(self, count: i32, from: i32, key: Option<&[u8]>, original: Option<i32>) -> i32 {
-        match (self, key) {
-            (Partitioning::Keep, _) => from,
-            _ if let Some(original) = original.filter(|original| (0..count).contains(original)) => original,
-            (Partitioning::ByKey, Some(key)) => partition_for_key(key, count),
-            (Partitioning::ByKey, None) => from % count.max(1),
-        }
-    }
 }

@@ -25,10 +25,14 @@ async fn registry(state: &ClusterContext) -> ApiResult<RegistryClient> {
 
 pub(super) async fn list_subjects(Caller(state): Caller) -> ApiResult<Json<Value>> {
     let registry = registry(&state).await?;
-    let latest = registry.latest_versions(&registry.subjects(false).await?).await?;
+    let (subjects, shortfalls) = registry.list_subjects(false).await?.into_parts();
+    let latest = registry.latest_versions(&subjects).await?;
     let row = |each: &Registered| json!({"subject": each.subject, "version": each.version, "id": each.id, "type": each.definition.schema_type});
     let compatibility = registry.setting(Setting::Compatibility, None).await?;
-    Ok(Json(json!({"rows": latest.iter().map(row).collect::<Vec<_>>(), "compatibility": compatibility})))
+
+    let rows = Vec::from_iter(latest.iter().map(row));
+    let missing = Vec::from_iter(shortfalls.iter().map(|shortfall| &shortfall.fact));
+    Ok(Json(json!({"rows": rows, "compatibility": compatibility, "missing": missing})))
 }
 
 /// Lists only the names, which takes one request to the registry instead of one for each subject.

@@ -5,11 +5,12 @@ use std::ops::Range;
 use super::{BadOrigin, Copier, Result};
 use crate::copy::foreign::ForeignRecords;
 use crate::copy::job::{Job, Options};
-use crate::copy::route::original_partition;
+use crate::copy::route::{Partitioning, original_partition};
 use crate::fetch;
+use crate::keys::{KeySample, Mismatch};
 use crate::transfer::preflight::{self, Configs};
 use crate::transfer::{Ack, Expiry, Position, QueueId, TransferError, Writer, WriterOptions};
-use logbus_client::{At, ClientError, Cluster, ErrorKind, OffsetAt};
+use logbus_client::{At, ClientError, Cluster, ErrorKind, OffsetAt, Partitioner};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, TopicName, Warning, plural};
 use logbus_ops::OpsError;
 use logbus_ops::configs::{self, Resource};
@@ -18,12 +19,28 @@ use logbus_wire::batch::Record;
 
 /// Maximum number of entries in the offset map of a partition.
 const MAX_MAP_RUNS: usize = 256;
+const KEEP_PARTITION_HINT: &str = "keep the partition numbers: add --keep-partition to `redrive`, or omit --by-key";
 
 /// A destination topic.
 pub(super) struct Destination {
     /// The queue of each partition.
     queues: Vec<QueueId>,
+    /// The partitioner of its producers. The records of this copy confirm it, so a later run finds the same one.
+    partitioner: Result<Partitioner, Mismatch>,
     pub(super) keeps_timestamps: bool,
+}
+
+impl Destination {
+    /// Returns the partition of a record from source partition `from`. `original` is the one that a dead letter came from.
+    fn partition_by_key(&self, from: i32, key: Option<&[u8]>, original: Option<i32>) -> Result<i32, Mismatch> {
+        let count = self.queues.len() as i32;
+        if let Some(original) = original.filter(|original| (0..count).contains(original)) {
+            return Ok(original);
+        }
+
+        let hashed = if key.is_some() { self.partitioner?.partition(key, count) } else { None };
+        Ok(hashed.unwrap_or(from % count))
+    }
 }
 
 pub(super) fn new_writer(job: &Job, options: &Options) -> Writer {
@@ -72,6 +89,12 @@ impl Copier {
 
         let ends = fetch::found_offsets(cluster, &added, OffsetAt::Latest).await?;
         let configs = readable_configs(cluster, topic).await?;
+        let partitioner = match self.destinations.get(topic) {
+            Some(destination) => destination.partitioner,
+            None if self.job.partitioning == Partitioning::ByKey => KeySample::take(cluster, topic).await.choose(None),
+            None => Ok(Partitioner::default()),
+        };
+
         let mut queues = known;
         for (at, end) in ends {
             // After a resume without this position, the end may follow the records of other producers.
@@ -95,7 +118,7 @@ impl Copier {
             self.expiries.insert(topic.to_owned(), expiry);
         }
         let keeps_timestamps = !preflight::replaces_timestamps(&configs);
-        self.destinations.insert(topic.to_owned(), Destination { queues, keeps_timestamps });
+        self.destinations.insert(topic.to_owned(), Destination { queues, partitioner, keeps_timestamps });
         Ok(())
     }
 
@@ -131,15 +154,25 @@ impl Copier {
         self.destinations.get(topic).map_or(0, |found| found.queues.len())
     }
 
-    /// Returns the queue for a record of source partition `from`.
+    /// Returns the queue for a record of source partition `from`. This must be deterministic, because recovery uses it
+    /// to find records that were copied before a kill.
     pub(super) fn route(&self, topic: &str, from: i32, record: &Record<'_>) -> Result<QueueId> {
-        let count = self.partition_count(topic);
-        if count == 0 {
+        let Some(destination) = self.destinations.get(topic).filter(|found| !found.queues.is_empty()) else {
             return Err(ClientError::refused(topic, ErrorCode::UnknownTopicOrPartition, None).into());
-        }
-        let original = original_partition(&self.options.origin_headers, record.headers, topic);
-        let partition = self.job.partitioning.target(count as i32, from, record.key, original);
-        Ok(self.queue(topic, partition).ok_or_else(|| too_few_partitions(&self.job.from, from, topic, count))?)
+        };
+        let count = destination.queues.len();
+
+        let partition = match self.job.partitioning {
+            Partitioning::Keep => from,
+            Partitioning::ByKey => {
+                let original = original_partition(&self.options.origin_headers, record.headers, topic);
+                let by_key = destination.partition_by_key(from, record.key, original);
+                by_key.map_err(|mismatch| OpsError::blocked(mismatch.fact(topic), KEEP_PARTITION_HINT))?
+            }
+        };
+
+        let queue = usize::try_from(partition).ok().and_then(|index| destination.queues.get(index));
+        Ok(*queue.ok_or_else(|| too_few_partitions(&self.job.from, from, topic, count))?)
     }
 
     pub(super) async fn make_room(&mut self) -> Result<()> {

@@ -40,7 +40,7 @@ export function schemasView(context) {
   }
   if (context.query.has("edit") && context.canChange) return schemaEditor(context);
   const [link, showsDeleted] = [context.link("schemas"), context.query.has("deleted")];
-  /** @type {Resource<{rows: SubjectRow[], compatibility: string | null}>} */
+  /** @type {Resource<{rows: SubjectRow[], compatibility: string | null, missing: string[]}>} */
   const source = context.get("subjects", undefined, REFRESH_MS);
   const level = source.data?.compatibility;
   const list = (/** @type {{rows: SubjectRow[]}} */ { rows }) =>
@@ -78,6 +78,7 @@ export function schemasView(context) {
       { label: "Active", href: link, isCurrent: !showsDeleted },
       { label: "Soft-deleted", href: `${link}?deleted`, isCurrent: showsDeleted },
     ]),
+    h("div.slot", null, source.data?.missing.map((fact) => notice("warn", capitalized(fact)))),
     h("div.card", null, showsDeleted ? deletedSubjects(context) : when(source, list)),
   ];
 }
