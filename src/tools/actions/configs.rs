@@ -198,12 +198,10 @@ impl AlterConfigs {
             return Ok(());
         }
 
-        let mut entries = Vec::new();
-        for described in configs::describe(cluster, std::slice::from_ref(&self.resource), false).await? {
-            entries.extend(
-                described.result.map_err(|refusal| refusal.about(format!("cannot describe {}", self.resource)))?,
-            );
-        }
+        // If the resource is absent or denied, the change fails too, with a better message.
+        let described = configs::describe(cluster, std::slice::from_ref(&self.resource), false).await?.pop();
+        let Some(entries) = described.and_then(|described| described.result.ok()) else { return Ok(()) };
+
         match unset.into_iter().find(|(name, _)| !entries.iter().any(|entry| entry.name == *name)) {
             Some((name, _)) => Err(ActionError::failed(format!("{} has no config `{name}`", self.resource))
                 .with_code(ErrorCode::InvalidConfig)

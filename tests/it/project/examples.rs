@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, logbus_bin};
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, logbus_bin, wait_for_exit};
 use crate::support::mock_connect::MockConnect;
 
 /// Handling of an example that does not simply exit with 0.
@@ -136,7 +138,7 @@ const SETUP: &[&str] = &[
     "printf 'node.id=1\\nlisteners=PLAINTEXT://127.0.0.1:@P\\nlog.dirs=./from-file\\n' > server.properties",
     "logbus storage format -c server.properties -t $(logbus storage random-uuid)",
     "logbus topics create orders -p 3 -b other:9092",
-    "logbus profiles create backup -b other:9092",
+    "logbus profiles create backup -b other:9092 --schema-registry http://other:8082",
     "logbus profiles create main -b \"$LOGBUS_BOOTSTRAP_SERVER\"",
     "echo '{clusters: [{name: backup, profile: backup}], access: {password_file: users.htpasswd}}' > admin.yaml",
     "echo 'ann:$2y$04$.....................................................' > users.htpasswd",
@@ -211,6 +213,7 @@ impl Sandbox {
         command = Command::new("sh");
         let mut line =
             line.replace("other:9092", &self.other.bootstrap()).replace("/var/lib/logbus", "./var-lib-logbus");
+        line = line.replace("http://other:8082", &self.other.admin());
         line = line.replace(" :9092", " 127.0.0.1:@P").replace(" :8082", " 127.0.0.1:@P");
         while line.contains("@P") {
             line = line.replacen("@P", &free_port().to_string(), 1);
@@ -236,7 +239,7 @@ impl Sandbox {
         command_result(self.shell(line, &self.bootstrap).output().unwrap())
     }
 
-    /// Runs a line briefly, and kills it. Returns its errors if it had ended by itself.
+    /// Runs a line briefly, and stops it. Returns its errors if it had ended by itself.
     fn run_briefly(&self, line: &str) -> Option<String> {
         let errors = self.path().join("stderr");
         let mut child = self
@@ -248,6 +251,11 @@ impl Sandbox {
 
         std::thread::sleep(Duration::from_millis(1500));
         let ended = child.try_wait().unwrap();
+        if ended.is_none() {
+            // A copy that is killed stays unfinished, which a later example would report.
+            kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
+            wait_for_exit(&mut child);
+        }
         child.kill().unwrap();
         child.wait().unwrap();
         ended.map(|status| format!("ended early with {status}\n{}", std::fs::read_to_string(errors).unwrap()))

@@ -101,7 +101,7 @@ fn format_1_directory_opens_with_all_data_and_accepts_writes() {
 fn assert_format_2_data(broker: &str) {
     assert_format_1_data(broker, "payments\nprices\n");
     for (command_line, expected) in [
-        ("consume payments --from-beginning --until end", "first\naborted\nlast\n"),
+        ("consume payments --from-beginning --until end --read-uncommitted", "first\naborted\nlast\n"),
         ("consume payments --from-beginning --until end --read-committed", "first\nlast\n"),
         ("consume prices --from-beginning --until end -f {offset}:{key}={value}", "1:b=2\n2:a=3\n3:c=4\n"),
         ("transactions list -o csv --no-headers", "till,CompleteCommit,1000,1\n"),

@@ -12,7 +12,7 @@ use logbus_client::{At, Cluster, Isolation, OffsetAt, Topics};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, Warning, plural};
 use logbus_ops::groups::origin::Origin;
-use logbus_ops::groups::reset::{ClampReason, OffsetReset, PlanWithLogs, ResetPlan, ResetTo, Scope};
+use logbus_ops::groups::reset::{ClampReason, OffsetReset, PlanWithLogs, ResetPlan, ResetTo, Scope, check_inactive};
 use logbus_ops::groups::{PartitionLag, saved::Restored};
 use logbus_ops::lag::discount_markers;
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
@@ -304,7 +304,9 @@ impl Action for ResetOffsets {
 
     async fn run(&self, context: &Context, reset: &Reset) -> Result<(Report, Reset)> {
         let mut report = reset.report(&format!("reset group {}:", self.group));
-        if report.has_changes {
+
+        // A member may have read past its commits, so equal offsets do not mean that the group is reset.
+        if report.has_changes || check_inactive(&context.cluster, &self.group).await.is_err() {
             reset.changes.check_not_committing(context).await?;
             let members = if self.evict { ActiveMembers::Evict } else { ActiveMembers::Reject };
             let changed =

@@ -71,6 +71,15 @@ impl Operator {
         result
     }
 
+    /// Runs the block that resets a group, which has read up to the end.
+    fn reset_group(&self) -> CommandResult {
+        let commit = "groups reset-offsets billing --topic orders --to-latest --create --execute -b";
+        let address = self.cluster.address(self.cluster.nodes.len() - 1);
+        assert_eq!(command_result(logbus(commit.split(' ')).arg(address).output().unwrap()).code, 0);
+
+        self.succeed("Write the records back", 2)
+    }
+
     fn restart(&mut self) {
         self.cluster.nodes[0].restart();
         self.cluster.nodes[0].wait_for_status("ready");
@@ -155,7 +164,7 @@ fn the_intact_committed_records_of_the_only_replica_are_written_back() {
         "{replay:?}"
     );
     assert_eq!(operator.succeed("Write the records back", 1).out, "");
-    assert!(operator.succeed("Write the records back", 2).out.contains("12"));
+    assert!(operator.reset_group().out.contains("12"));
     expected.retain(|(_, (key, ..))| !matches!(key.as_deref(), Some([_, 0 | 1 | 6])));
     let expected: Vec<_> = (12..).zip(expected.into_iter().map(|(_, content)| content)).collect();
     assert_eq!(records(&operator.replica(0)), expected);
@@ -185,7 +194,8 @@ fn a_replica_that_is_behind_gets_only_the_records_that_it_lacks() {
     operator.cluster.nodes[1].wait_for_status("ready");
     operator.succeed("With a replica that is behind", 0);
     operator.restart();
-    (0..3).for_each(|block| drop(operator.succeed("Write the records back", block)));
+    (0..2).for_each(|block| drop(operator.succeed("Write the records back", block)));
+    operator.reset_group();
     let expected: Vec<u8> = (0..RECORDS_OF_FOLLOWER + 5).filter(|key| *key != RECORDS_OF_FOLLOWER).collect();
     assert_eq!([keys(&operator.replica(0)), keys(&operator.replica(1))], [expected.clone(), expected]);
 }
@@ -218,7 +228,8 @@ fn a_partition_whose_other_broker_is_gone_continues_from_the_rescued_records() {
         logbus(["partitions", "elect", "orders:0", "--unclean", "--yes", "-b", operator.cluster.address(2)]).output();
     assert!(command_result(refused.unwrap()).err.contains("Broker 1 is down and may have the records"));
     operator.succeed("Without a healthy replica", 1);
-    (0..3).for_each(|block| drop(operator.succeed("Write the records back", block)));
+    (0..2).for_each(|block| drop(operator.succeed("Write the records back", block)));
+    operator.reset_group();
     let is_rescued = |key: &u8| ![1, RECORDS_OF_FOLLOWER].contains(key);
     assert_eq!(keys(&operator.replica(0)), Vec::from_iter((0..RECORDS_OF_FOLLOWER + 5).filter(is_rescued)));
 }
