@@ -123,18 +123,16 @@ pub fn add_decoded(json: &mut Value, decoder: &records::Decoder, partition: &str
 }
 
 /// Adds the bytes of a key, a value or a header in hexadecimal to the result of [`record_json`], wherever its text is not
-/// exactly those bytes. Returns whether any of them is not UTF-8 and has no schema.
-pub fn add_exact_bytes(json: &mut Value, record: &RecordView<'_>) -> bool {
-    let mut is_lossy = false;
-    let mut add = |object: &mut Value, [name, hex_name, schema_name]: [&str; 3], bytes: Option<&[u8]>| {
+/// exactly those bytes.
+pub fn add_exact_bytes(json: &mut Value, record: &RecordView<'_>) {
+    let add = |object: &mut Value, [name, hex_name]: [&str; 2], bytes: Option<&[u8]>| {
         let (Some(shown), Some(bytes)) = (object.get(name), bytes) else { return };
         if shown.as_str().is_none_or(|text| text.as_bytes() != bytes) {
-            is_lossy |= shown.as_str().is_some() && object.get(schema_name).is_none();
             object[hex_name] = hex::encode(bytes).into();
         }
     };
-    const KEY: [&str; 3] = ["key", "key_hex", "key_schema"];
-    const VALUE: [&str; 3] = ["value", "value_hex", "value_schema"];
+    const KEY: [&str; 2] = ["key", "key_hex"];
+    const VALUE: [&str; 2] = ["value", "value_hex"];
     add(json, KEY, record.key);
     add(json, VALUE, record.value);
     let shown = json.get_mut("headers").and_then(Value::as_array_mut).into_iter().flatten();
@@ -142,7 +140,6 @@ pub fn add_exact_bytes(json: &mut Value, record: &RecordView<'_>) -> bool {
         add(shown, KEY, Some(header.key));
         add(shown, VALUE, header.value);
     }
-    is_lossy
 }
 
 /// Returns the name of a file's parent directory, which is the name of its partition.

@@ -50,7 +50,7 @@ const EXAMPLES: &[(&str, &str)] = &[
          printf 'id,total\\n7,12.50\\n' | logbus produce clicks --input-format csv --key-column id\n\
          logbus produce clicks -f shipment.avsc --one-record   the whole file\n\
          logbus produce shipments --subject shipments-value < shipments.jsonl\n\
-         logbus consume orders --from -1 --until end -f json | logbus produce replay --create --input-format json",
+         logbus consume orders --from -1 --until end -f json | logbus produce replay --input-format json",
     ),
     (
         "consume",

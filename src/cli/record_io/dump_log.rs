@@ -184,7 +184,9 @@ impl<'a> SegmentWriter<'a> {
             if let Some(schemas) = schemas {
                 add_decoded(&mut json, schemas, partition, &record);
             }
-            let is_lossy = matches!(decoder, Some(Decoder::Plain { .. })) && add_exact_bytes(&mut json, &record);
+            if matches!(decoder, Some(Decoder::Plain { .. })) {
+                add_exact_bytes(&mut json, &record);
+            }
 
             if is_in_transaction && decoder.is_some() {
                 json["transaction"] = outcomes().of(valid).into();
@@ -202,7 +204,7 @@ impl<'a> SegmentWriter<'a> {
             if shows_batches {
                 return write_value(format, &json, out);
             }
-            self.lossy_records += u64::from(is_lossy);
+            self.lossy_records += u64::from(is_lossy_as_csv(&json, columns));
             rows.row(cells(partition, &batch, &record, &json));
             Ok(())
         });
@@ -214,6 +216,15 @@ impl<'a> SegmentWriter<'a> {
         }
         read
     }
+}
+
+/// Returns whether a printed key or value is not UTF-8 and has no schema. The cell of the headers has their exact bytes.
+fn is_lossy_as_csv(json: &Value, columns: &[usize]) -> bool {
+    let fields = [["KEY", "key", "key_hex", "key_schema"], ["VALUE", "value", "value_hex", "value_schema"]];
+    fields.into_iter().any(|[column, text, hex, schema]| {
+        let is_printed = columns.is_empty() || columns.iter().any(|&index| COLUMNS[index] == column);
+        is_printed && json[text].is_string() && json.get(hex).is_some() && json.get(schema).is_none()
+    })
 }
 
 fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Value) -> [String; 12] {

@@ -266,7 +266,9 @@ impl Header {
         let extra = fields.iter().enumerate().position(|(index, text)| !text.is_empty() && !is_named(index));
         if let Some(index) = extra.filter(|_| fields.len() == self.columns.len()) {
             let message = format!("line {} has a value in column {}, which has no name", lines.start, index + 1);
-            return Err(ActionError::failed(message).with_hint("name that column in the header row, or remove it"));
+            return Err(
+                ActionError::failed(message).with_hint("start with the header row, and name that column or remove it")
+            );
         }
         if extra.is_some() || (fields.len()..self.columns.len()).any(is_named) {
             let named = plural((0..self.columns.len()).filter(|&index| is_named(index)).count(), "column");

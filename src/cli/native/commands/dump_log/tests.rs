@@ -82,7 +82,7 @@ fn filters_select_records_and_their_batches() {
     assert_eq!(out.lines().filter(|line| line.starts_with("| offset: ")).count(), 2, "{out}");
     let (_, out, _) = run_dump(&[TXN, "-o", "name", "--from-offset", "2", "--to-offset", "3"]);
     assert_eq!(out, "txn-0:2\ntxn-0:3\n");
-    let (_, none, _) = run_dump(&[TXN, "-o", "name", "--since", "2100-01-01"]);
+    let (_, none, _) = run_dump(&[TXN, "-o", "name", "--since", "2100-01-01T00:00Z"]);
     assert_eq!(none, "");
 }
 

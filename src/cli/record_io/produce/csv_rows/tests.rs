@@ -68,7 +68,7 @@ fn a_row_that_would_be_dropped_merged_or_cut_is_an_error() {
         (b"a,b\nx,y\nx,y,z\n", "line 3 has 3 fields"),
         (b"a,b\nx\n", "line 2 has 1 field"),
         (b"Report\na;b\nx;y\n", "line 2 has 2 fields"),
-        (b"Report,,\na,b,c\n", "line 2 has 3 fields"),
+        (b"Report,,\na,b,c\n", "line 2 has a value in column 2"),
         (b"a,b\nx,\"y\nz,w\n", "line 2: a quote is not closed"),
         (b"a,b\nx,\"y\nz,\"w\"\n", "line 2: a quote is not closed"),
         (b"a,b\nx,\"y", "line 2: a quote is not closed"),
