@@ -193,6 +193,7 @@ ALLOWED = [(re.compile(pattern), reason) for pattern, reason in ALLOWED]
 
 # Cases in which ours prints the same, but exits with 1 where Kafka's exits with 0, and what their output must show then.
 STRICTER = [
+    (r"^kafka-verifiable-producer ", r"producer_send_error", "a record that was not delivered exits with 1"),
     (r"^kafka-delete-records ", r"\terror: ", "a refused deletion exits with 1"),
     (r"^kafka-(consumer|share|streams)-groups .*--delete", r"Error|could not be deleted|Failed to delete", "a refused deletion exits with 1"),
 ]
