@@ -46,7 +46,8 @@ const HANDLING: &[(&str, Handling)] = &[
     ("logbus demo", Handling::Skip("native::demo runs it with and without a terminal")),
     ("logbus cluster start", Handling::Skip("this test starts a cluster itself")),
     ("logbus cluster stop 3", Handling::Cleanup("logbus cluster start")),
-    ("logbus copy '*' 'standby.*'", Handling::LongRunning),
+    // The other cluster's profile has no registry.
+    ("logbus copy '*' 'standby.*'", Handling::ExtraArgs("--no-schemas")),
     ("logbus copy orders mirror --follow", Handling::LongRunning),
     // The node in the config file is not running.
     ("logbus doctor --node", Handling::ExitCodes(&[3])),
@@ -138,7 +139,7 @@ const SETUP: &[&str] = &[
     "printf 'node.id=1\\nlisteners=PLAINTEXT://127.0.0.1:@P\\nlog.dirs=./from-file\\n' > server.properties",
     "logbus storage format -c server.properties -t $(logbus storage random-uuid)",
     "logbus topics create orders -p 3 -b other:9092",
-    "logbus profiles create backup -b other:9092 --schema-registry http://other:8082",
+    "logbus profiles create backup -b other:9092",
     "logbus profiles create main -b \"$LOGBUS_BOOTSTRAP_SERVER\"",
     "echo '{clusters: [{name: backup, profile: backup}], access: {password_file: users.htpasswd}}' > admin.yaml",
     "echo 'ann:$2y$04$.....................................................' > users.htpasswd",
@@ -213,7 +214,6 @@ impl Sandbox {
         command = Command::new("sh");
         let mut line =
             line.replace("other:9092", &self.other.bootstrap()).replace("/var/lib/logbus", "./var-lib-logbus");
-        line = line.replace("http://other:8082", &self.other.admin());
         line = line.replace(" :9092", " 127.0.0.1:@P").replace(" :8082", " 127.0.0.1:@P");
         while line.contains("@P") {
             line = line.replacen("@P", &free_port().to_string(), 1);
