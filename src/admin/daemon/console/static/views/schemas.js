@@ -78,7 +78,11 @@ export function schemasView(context) {
       { label: "Active", href: link, isCurrent: !showsDeleted },
       { label: "Soft-deleted", href: `${link}?deleted`, isCurrent: showsDeleted },
     ]),
-    h("div.slot", null, source.data?.missing.map((fact) => notice("warn", capitalized(fact)))),
+    h(
+      "div.slot",
+      null,
+      source.data?.missing.map((fact) => notice("warn", capitalized(fact))),
+    ),
     h("div.card", null, showsDeleted ? deletedSubjects(context) : when(source, list)),
   ];
 }
