@@ -12,6 +12,7 @@ use crate::error::or_hint;
 use crate::journal::Step;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list};
 use logbus_client::Cluster;
+use logbus_config::{Scope, table};
 use logbus_grants as grants;
 use logbus_model::{ErrorCode, SuggestedCommand, Warning};
 use logbus_ops::cluster::Side;
@@ -191,10 +192,17 @@ fn new_risk(shown: &Impact, now: &Impact) -> Option<String> {
 }
 
 impl AlterConfigs {
-    /// Refuses to unset a config that no topic or group has, which brokers accept.
+    /// Refuses to unset a config that the resource cannot have, which brokers accept.
     async fn check_unset_names(&self, cluster: &Cluster) -> Result<()> {
-        let unset = Vec::from_iter(self.changes.iter().filter(|(_, change)| *change == Change::Unset));
-        if !matches!(self.resource.kind, ResourceType::Topic | ResourceType::Group) || unset.is_empty() {
+        let needs_check = |name: &str| match self.resource.kind {
+            ResourceType::Topic | ResourceType::Group => true,
+            // A broker may be down, and it does not report every config of a listener.
+            ResourceType::Broker => !name.starts_with("listener.name.") && table::find(Scope::Broker, name).is_none(),
+            _ => false,
+        };
+        let unset =
+            Vec::from_iter(self.changes.iter().filter(|(name, change)| *change == Change::Unset && needs_check(name)));
+        if unset.is_empty() {
             return Ok(());
         }
 

@@ -189,6 +189,7 @@ fn an_empty_or_mistyped_name_does_not_exit_with_0() {
         ("partitions reassign cancel --partition other:7 --execute", 1, "other-7 does not exist"),
         ("configs unset --group other consumer.sesion.timeout.ms", 1, "has no config"),
         ("configs unset --topic other retention.mss", 1, "has no config"),
+        ("configs unset --broker 1 log.retention.mss", 1, "has no config"),
         ("copy team-a team-b --verify --partitions 7", 2, "has no partition 7"),
         ("backup create saved --group otehr", 4, "group otehr has no committed offsets"),
         ("brokers throttle --rate 9MB --topic other --topic otehr", 1, "otehr"),

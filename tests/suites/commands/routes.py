@@ -35,7 +35,6 @@ MAY_BE_UNKNOWN = {
     "it applies to a name that may come later": r"\w+ /acls\S* (resource_name|principal|host)|.* entity_name"
     r"|.*role:declare consumer_group_id",
     "as in Confluent's API, a broker takes any config for its plugins": r"(PUT|POST) /broker\S*configs\S* name",
-    "as in Confluent's API, a config that is not set can be reset": r"DELETE \S*configs\S* name",
 }
 # Confluent's API deletes a topic without a confirmation.
 EXPLICIT_ORDERS = ("DELETE /topics/{topic_name}",)

@@ -8,7 +8,7 @@ use crate::command::Optional as _;
 use crate::metadata::find_topic;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role};
 use logbus_client::{At, Cluster, Topics};
-use logbus_model::{SuggestedCommand, Warning, plural};
+use logbus_model::{ErrorCode, SuggestedCommand, Warning, plural};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::requests::{self, Moving};
 use logbus_ops::reassign::throttle::Limits;
@@ -55,7 +55,8 @@ impl Selection {
 
         for at in partitions {
             if !find_topic(&metadata, &at.0)?.partitions.iter().any(|partition| partition.index == at.1) {
-                return Err(ActionError::failed(format!("partition {} does not exist", name(at))));
+                let error = ActionError::failed(format!("partition {} does not exist", name(at)));
+                return Err(error.with_code(ErrorCode::UnknownTopicOrPartition));
             }
         }
         Ok(())
