@@ -231,6 +231,17 @@ fn a_refusal_names_the_risks_of_both_parts_of_a_change() {
 }
 
 #[test]
+fn the_topic_of_a_coordinator_stays_compacted() {
+    let site = Site::start();
+
+    for change in ["set cleanup.policy=delete", "set cleanup.policy+=delete", "unset cleanup.policy"] {
+        let refused = site.run(&format!("configs {change} --topic __consumer_offsets --execute"), "");
+        assert!(refused.code == 1 && refused.err.contains("the coordinators would lose"), "{change}: {refused:?}");
+    }
+    site.done("configs set cleanup.policy=compact --topic __consumer_offsets");
+}
+
+#[test]
 fn an_empty_prefix_beside_others_prunes_nothing() {
     let site = Site::start();
     std::fs::write(site.home.path().join("m.json"), r#"{"owns": ["team-", ""], "topics": {}}"#).unwrap();

@@ -54,7 +54,7 @@ def interferences(changes: Difference, state: State) -> Iterator[Interference]:
     partitions = {key.name: change for key, change in changes.items() if key.kind == "partitions"}
     created = {name for name, (old, _) in partitions.items() if old is None}
     deleted = {name for name, (_, new) in partitions.items() if new is None}
-    for name in (name for name in created if Key("partitions", name) in state):
+    for name in (name for name in created if Key("partitions", name) in state and not name.startswith("__")):
         more = str(state[Key("partitions", name)] + 1)
         yield Interference("new topic", ["topics", "alter", name, "--partitions", more, "--execute"])
         yield Interference("new topic", ["configs", "set", "--topic", name, "segment.ms=86400000"])

@@ -9,8 +9,9 @@ Difference = dict[Key, tuple[Any, Any]]
 
 # These follow from other changes, and an undo does not restore them.
 PLACEMENT = ("leader", "directory")
-# Brokers also change these on their own. They can confirm that a command made a change, but cannot prove it.
-VOLATILE = ("group", "lazy directory")
+# These can confirm that a command made a change, but cannot prove it. Brokers also change the first two on their own,
+# and the log of declarations also grows with an undo.
+VOLATILE = ("group", "lazy directory", "declarations")
 
 
 def difference(before: State, after: State) -> Difference:

@@ -151,6 +151,8 @@ class Inspector:
                     # The coordinators append to their topics all the time.
                     if kind == "start" or not name.startswith("__"):
                         yield Key(kind, name, index), offset
+                    elif name == "__logbus_groups":
+                        yield Key("declarations", name, index), offset
 
     def _configs(self, broker: int, kind: int, names: Iterable[str]) -> Facts:
         resources = array(bytes([kind]) + string(name) + NULL_ARRAY for name in names)

@@ -45,6 +45,8 @@ READ_STDIN = ("produce", "users set-scram")
 NOT_LISTED = re.compile(r"copy|redrive|failover|backup")
 # A line that reports a change.
 CLAIM = re.compile(r"^(changed|added|removed|deleted|created|set|moved|done|fixed)\b(?!: restored 0 | 0 records)", re.MULTILINE)
+# An empty topic looks the same after this.
+RECREATION = re.compile(r"^created topic \S+ again", re.MULTILINE)
 # A runbook describes a loss in its step.
 LOSS_WARNING = re.compile(r"^warning: |skip|^step: permanently delete", re.MULTILINE)
 REFUSED_OWN_TOPIC = re.compile(r"__logbus_.*The policy does not allow")
@@ -299,7 +301,7 @@ class Walk:
         last = self.last_change()
         require(last["id"] != undone, "`logbus undo` does not list the undo")
         if last["undo"] == "possible":
-            result, _ = self.step(["undo", str(last["id"]), "--execute"], "full")
+            result, _ = self.step(["undo", str(last["id"]), "--yes"], "full")
             left = effects.difference(after, self.state)
             left = {key: change for key, change in left.items() if key.kind not in effects.PLACEMENT}
             require(result.code == 0 and not left, f"the undo of the undo left: {describe(left)}")
@@ -321,7 +323,7 @@ class Walk:
         lost = effects.losses(changes, before)
         require(not REFUSED_OWN_TOPIC.search(result.text), "the topic policy refused a topic of logbus")
         if not changes:
-            claim = result.code == 0 and CLAIM.search(result.text)
+            claim = result.code == 0 and CLAIM.search(result.text) and not RECREATION.search(result.text)
             require(not claim or before != self.state, "it reports a change, but the cluster is as before")
             self.counts["refusal"] += result.code == 1
             return

@@ -2,8 +2,8 @@
 //! Kafka's do, so every native frontend checks here first. The Kafka-named tools do not.
 
 use super::{METADATA_TOPIC, discover};
-use crate::configs::ResourceType;
 use crate::configs::impact::{Proposal, shortens_retention_of};
+use crate::configs::{Change, ResourceType};
 use crate::{OpsError, Result};
 use logbus_client::{Cluster, Topics};
 use logbus_model::{SuggestedCommand, TopicName, plural};
@@ -53,6 +53,8 @@ pub(crate) fn is_coordinator_topic(topic: &str) -> bool {
 /// # Errors
 /// As for [`check_topic`].
 pub async fn check_configs(cluster: &Cluster, proposed: &[Proposal]) -> Result<()> {
+    proposed.iter().try_for_each(check_stays_compacted)?;
+
     if !Box::pin(shortens_retention_of(cluster, proposed, METADATA_TOPIC)).await? {
         return Ok(());
     }
@@ -65,6 +67,30 @@ pub async fn check_configs(cluster: &Cluster, proposed: &[Proposal]) -> Result<(
         }
         checked => checked,
     }
+}
+
+/// Refuses a cleanup policy under which retention would delete the offsets of idle groups, or open transactions.
+fn check_stays_compacted((resource, changes): &Proposal) -> Result<()> {
+    let allows_deletion = |(name, change): &(String, Change)| {
+        name == "cleanup.policy"
+            && match change {
+                Change::Set(policy) | Change::Append(policy) => policy.contains("delete"),
+                Change::Subtract(policy) => policy.contains("compact"),
+                Change::Unset => true,
+            }
+    };
+    let is_coordinators = resource.kind == ResourceType::Topic && is_coordinator_topic(&resource.name);
+    if !is_coordinators || !changes.iter().any(allows_deletion) {
+        return Ok(());
+    }
+
+    let topic = &resource.name;
+    Err(OpsError::blocked(
+        format!(
+            "cannot change the cleanup policy of {topic}: the coordinators would lose the state in its older records"
+        ),
+        "leave this internal topic as it is",
+    ))
 }
 
 /// Checks the topic that a copy writes to.

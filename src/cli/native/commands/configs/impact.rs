@@ -13,10 +13,8 @@ pub(crate) fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result
         Some(text) => note!("{text}"),
         None => {}
     }
-    for text in &impact.notes {
-        note!("note: {text}");
-    }
-    let unused = impact.no_effect.iter().map(Warning::unused);
-    min_isr_warning(&impact.min_isr).into_iter().chain(unused).for_each(|warning| crate::note::warning(&warning));
+
+    let effects = impact.notes.iter().map(Warning::effect).chain(min_isr_warning(&impact.min_isr));
+    effects.chain(impact.no_effect.iter().map(Warning::unused)).for_each(|warning| crate::note::warning(&warning));
     Ok(())
 }

@@ -17,6 +17,7 @@ use crate::table::Table;
 use crate::wrap::wrapped;
 use logbus_actions::next_with_connection_options;
 use logbus_cli_common::terminal::cell;
+use logbus_client::Cluster;
 use logbus_client::shortfall::Part;
 use logbus_findings::explanation::{self, Explanation, LATER_RECORD, Observed, rebalance_table};
 use logbus_transfer::browse::View;
@@ -60,17 +61,21 @@ impl Args {
         let has_schemas = decoder.has_schemas();
         let view = View::new(Arc::new(decoder), "", 0).map_err(CliError::failed)?;
         let policy = self.connect.lag_policy_with_connect()?;
-        let observe = |cluster| async move {
-            explanation::observe(&cluster, group, self.sample, &policy, &view, has_schemas).await
+        let observe = |cluster: Cluster| async move {
+            let observed = explanation::observe(&cluster, group, self.sample, &policy, &view, has_schemas).await?;
+            Ok::<_, CliError>((observed, cluster.visibility().await?))
         };
-        let (Observed { explanation, lags, shortfalls }, evidence) =
+        let ((Observed { explanation, lags, shortfalls }, visibility), evidence) =
             self.connect.run_with_evidence("watching the group", observe)?;
+
         reporter.add_evidence(&evidence);
+        reporter.note_view(visibility.ignoring_cluster().ignoring_groups());
         let partitions = lags.iter().flat_map(|row| &row.partitions).map(|p| &p.standing);
         if let Some(error) = unreadable::partitions(group, partitions) {
             reporter.add_error(Part::Partitions, error);
         }
         shortfalls.into_iter().for_each(|shortfall| reporter.add(shortfall));
+
         let options = self.connect.typed_options();
         let next = explanation.next.as_ref().map(|next| next_with_connection_options(next, &options));
         let document = Document { explanation: &explanation, next };
