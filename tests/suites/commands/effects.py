@@ -21,6 +21,17 @@ def difference(before: State, after: State) -> Difference:
     return {key: (before.get(key), after.get(key)) for key in keys if before.get(key) != after.get(key)}
 
 
+def left_by_undo(before: State, changed: State, after: State) -> Difference:
+    """Returns what an undo should have restored. docs/tools/changes.md lists what it skips."""
+
+    def is_skipped(key: Key) -> bool:
+        if key.kind == "offset":
+            return Key("partitions", key.detail[0]) not in changed
+        return key.kind in PLACEMENT or key.name == "__logbus_groups"
+
+    return {key: change for key, change in difference(before, after).items() if not is_skipped(key)}
+
+
 def describe(changes: Difference) -> str:
     lines = sorted(f"{key.kind} {key.name} {key.detail}: {old} -> {new}" for key, (old, new) in changes.items())
     return "; ".join(lines[:6])
@@ -92,4 +103,6 @@ def unannounced(changes: Difference, preview: str) -> Difference:
 def warnings(text: str) -> set[str]:
     """Returns the warnings without their tense, and without the numbers that time changes."""
     lines = re.findall(r"^warning: (.*)$", text, re.MULTILINE)
+    # A client's last use can leave that period between two commands.
+    lines = [line for line in lines if "in the last five minutes" not in line]
     return {re.sub(r"\b(would|will) |\d[\d.,]*(ms|s|m|h)?|s\b", "", line) for line in lines}

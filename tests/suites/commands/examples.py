@@ -81,6 +81,8 @@ KAFKA_CONNECTION = f"--bootstrap-server {sandbox.BROKER}"
 SETUP = (
     # This changes nothing, but fails until every controller has registered.
     "until logbus features upgrade group.version=1 --execute; do sleep 0.2; done",
+    # This fails until every voter has reported its directory ID.
+    "until logbus features upgrade kraft.version=1 --dry-run; do sleep 0.2; done",
     "logbus topics create orders payments clicks --partitions 3",
     *(
         f"seq 60 | sed 's/.*/key-&:{{\"amount\":&}}/' | logbus produce {t} -k :"

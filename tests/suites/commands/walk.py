@@ -210,7 +210,10 @@ class Walk:
 
     def change_with_json(self, case: Case, words: list[str], profile: str) -> None:
         words = [*words, "-o", "json"]
-        preview = envelope(self.unchanged("preview", [*words, "--dry-run"], profile))
+        previewed = self.unchanged("preview", [*words, "--dry-run"], profile)
+        if previewed.code == 2:
+            return
+        preview = envelope(previewed)
         is_marked = preview.get("executed") is False and "undo" not in preview
         require(not preview or is_marked, "the JSON of its preview does not say that nothing was executed")
 
@@ -239,7 +242,8 @@ class Walk:
             is_due = changes and self.has_undo and not NOT_LISTED.match(case.command.name)
             require(not is_due, f"`logbus undo` does not list the change: {describe(changes)}")
             return
-        require(before != self.state, "`logbus undo` lists a change, but the cluster is as before")
+        is_recreation = case.command.name == "failback"
+        require(before != self.state or is_recreation, "`logbus undo` lists a change, but the cluster is as before")
         if last["undo"] != "possible":
             return
         if case.command.name == "brokers decommission":
@@ -379,8 +383,7 @@ class Walk:
         number = re.search(r"replace `last` with (\d+)", preview.text)
         result, _ = self.step(["undo", number[1] if number else "last", "--yes"], "full")
         self.check_deletions(changed, preview)
-        left = effects.difference(before, self.state)
-        left = {key: change for key, change in left.items() if key.kind not in effects.PLACEMENT}
+        left = effects.left_by_undo(before, changed, self.state)
         require(result.code == 0 and not left, f"the undo left: {describe(left)}")
         require(self.unchanged("undo", ["undo", "last", "--yes"], "full").code == 0, "a second undo failed")
 

@@ -264,14 +264,14 @@ class Job:
                     raise RuntimeError(f"cannot read {self.name} to its end")
         return rows
 
-    def stop_after(self, rows: int) -> None:
+    def stop_after(self, rows: int, expected_code: int) -> None:
         """Interrupts the query when it has committed this many rows, or when it has had enough time for them."""
         deadline = time.monotonic() + 30
         while len(self.output()) < rows and time.monotonic() < deadline:
             time.sleep(0.5)
         self.require_running()
         self.instances[-1].send_signal(signal.SIGINT)
-        if code := self.instances[-1].wait(TIMEOUT_SECONDS):
+        if (code := self.instances[-1].wait(TIMEOUT_SECONDS)) != expected_code:
             raise RuntimeError(f"{self.name} exited with {code} after SIGINT:\n{self.log()}")
 
 
@@ -373,17 +373,17 @@ def finish(totals: Job, large: Job, feed: Feed) -> Iterator[str]:
     # These close the window of the previous closing orders. Their own window stays open.
     feed.commit([feed.committed[0]._replace(amount=1), *feed.closing_orders()])
     for job, rows in expected.items():
-        job.stop_after(len(rows))
+        job.stop_after(len(rows), 4 if job is totals else 0)
         output = job.output()
         aborted = len(job.output("read_uncommitted")) - len(output)
         print(
             f"{job.name}: {len(job.instances)} instances wrote {len(output):,} committed and {aborted:,} aborted rows"
         )
         yield from differences(f"topic {job.name}", output, rows)
-    if "dropped 1 late record:" not in totals.log():
+    if "1 record had a closed window" not in totals.log():
         yield f"totals did not report exactly one late record:\n{totals.log()}"
     for instance in range(len(totals.instances) - 1):
-        if "late record" in totals.log(instance):
+        if "closed window" in totals.log(instance):
             yield f"totals reported a late record before there was one:\n{totals.log(instance)}"
 
 
