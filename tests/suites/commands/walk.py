@@ -242,8 +242,10 @@ class Walk:
             is_due = changes and self.has_undo and not NOT_LISTED.match(case.command.name)
             require(not is_due, f"`logbus undo` does not list the change: {describe(changes)}")
             return
-        is_recreation = case.command.name == "failback"
-        require(before != self.state or is_recreation, "`logbus undo` lists a change, but the cluster is as before")
+        if case.command.name == "failback":
+            # It recreates the topic, which the state does not show, and which no undo touches.
+            return
+        require(before != self.state, "`logbus undo` lists a change, but the cluster is as before")
         if last["undo"] != "possible":
             return
         if case.command.name == "brokers decommission":
@@ -251,6 +253,10 @@ class Walk:
             self.step(["undo", str(int(str(last["id"])) - 1), "--execute"], "full")
             time.sleep(CORDON_DELAY_S)
             self.undo(before)
+            return
+        if case.command.name == "groups undo-reset":
+            # It counts as an undo, which `last` skips.
+            self.undo(before, str(last["id"]))
             return
         after, rng = self.state, case.colleague
         if rng and rng.random() < 0.75 and (interference := colleague.choose(changes, after, rng)):
@@ -370,22 +376,22 @@ class Walk:
         listed = json.loads(shell.run(command, self.directory, {}).text)["data"] if self.has_undo else []
         return listed[0] if listed else {"id": 0}
 
-    def undo(self, before: effects.State) -> None:
-        preview = self.unchanged("preview", ["undo", "last"], "full")
-        self.unchanged("read-only", ["undo", "last", "--yes"], "read-only")
+    def undo(self, before: effects.State, change: str = "last") -> None:
+        preview = self.unchanged("preview", ["undo", change], "full")
+        self.unchanged("read-only", ["undo", change, "--yes"], "read-only")
         changed = self.state
         if any(deletion.kind == "records" for deletion in deletions.find(changed, before, self.fixtures.planted)):
-            result, changes = self.step(["undo", "last", "--execute"], "full", lambda: "n")
+            result, changes = self.step(["undo", change, "--execute"], "full", lambda: "n")
             require(not changes, f"the undo deleted records without asking: {describe(changes)}")
             self.counts["undo that deletes"] += 1
 
         # `last` does not select an undo that deletes records.
         number = re.search(r"replace `last` with (\d+)", preview.text)
-        result, _ = self.step(["undo", number[1] if number else "last", "--yes"], "full")
+        result, _ = self.step(["undo", number[1] if number else change, "--yes"], "full")
         self.check_deletions(changed, preview)
         left = effects.left_by_undo(before, changed, self.state)
         require(result.code == 0 and not left, f"the undo left: {describe(left)}")
-        require(self.unchanged("undo", ["undo", "last", "--yes"], "full").code == 0, "a second undo failed")
+        require(self.unchanged("undo", ["undo", change, "--yes"], "full").code == 0, "a second undo failed")
 
 
 def cases(commands: list[Command], rounds: int, seed: int) -> Iterator[tuple[Command, Names, Random]]:

@@ -16,6 +16,9 @@ use logbus_client::{
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::Result;
 
+/// The replication factor of [`PROGRESS_TOPIC`], if the cluster has that many brokers and the first job's topic no more.
+const MIN_REPLICAS: usize = 3;
+
 /// The value of a record in [`PROGRESS_TOPIC`].
 #[derive(Debug, Serialize, Deserialize)]
 struct Stored {
@@ -70,7 +73,7 @@ async fn last_value(cluster: &Cluster, key: &str) -> Result<Option<Vec<u8>>> {
     Ok(value)
 }
 
-/// Saves all offsets that a group has for a topic. It creates [`PROGRESS_TOPIC`] with as many replicas as that topic.
+/// Saves all offsets that a group has for a topic. It creates [`PROGRESS_TOPIC`] if that is missing.
 ///
 /// # Errors
 /// Fails if the cluster does not respond, or refuses the topic or the record.
@@ -78,7 +81,9 @@ pub async fn save(cluster: &Cluster, group: &str, topic: &str, offsets: &[(At, C
     let (identity, source) = TopicIdentity::look_up(cluster, topic).await?;
     let metadata = cluster.metadata(Topics::Named(&[PROGRESS_TOPIC.to_owned()])).await?;
     if !metadata.topics.get(PROGRESS_TOPIC).is_some_and(|own| own.error.is_ok()) {
-        let replicas = source.partitions.iter().map(|partition| partition.replicas.len()).min().unwrap_or(1);
+        // All jobs share it, so one topic with a single replica must not make every restart unsafe.
+        let replicas =
+            source.partitions.iter().map(|partition| partition.replicas.len()).fold(MIN_REPLICAS, usize::max);
         keyed_topic::create(cluster, PROGRESS_TOPIC, i16::try_from(replicas.min(metadata.brokers.len())).ok()).await?;
         // This waits until the partition has a leader.
         fetch::log_offset(cluster, &(PROGRESS_TOPIC.to_owned(), 0), OffsetAt::Latest).await?;

@@ -42,7 +42,7 @@ def change_topic_config(c: Check) -> None:
     c.run(f"configs unset --topic {topic} max.message.bytes")
     c.eventually(lambda: c.oracle.config_value("topic", topic, "max.message.bytes"), "1048588")
     # The limited user cannot read the broker's retention, which may be shorter.
-    c.run(f"configs unset --topic {topic} retention.ms", warns=c.limited)
+    c.run(f"configs unset --topic {topic} retention.ms{' --execute' if c.limited else ''}", warns=c.limited)
     c.eventually(lambda: c.oracle.config_value("topic", topic, "retention.ms"), "604800000")
 
 

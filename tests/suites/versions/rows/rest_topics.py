@@ -59,7 +59,8 @@ def put_topic_configs(c: Check) -> None:
     c.http(f"POST ~/topics/{topic}/configs:alter", {"data": [{"name": "retention.ms", "value": "9000000"}]}, status=204)
     check("9000000")
     c.wait_for_brokers()
-    c.http(f"DELETE ~/topics/{topic}/configs/retention.ms", status=204)
+    # The limited user cannot read the broker's retention, which may be shorter.
+    c.http(f"DELETE ~/topics/{topic}/configs/retention.ms{'?execute=true' if c.limited else ''}", status=204)
     check("604800000")
 
 

@@ -72,7 +72,7 @@ def runbook_aborts_open_transaction(c: Check) -> None:
 @row("runbook offset-reset", access=Access.WRITE)
 def offset_reset_runbook(c: Check) -> None:
     command = f"offset-reset {c.new_name()} --topic app-orders --to-earliest --create"
-    expect(c, command, "preview", "does not exist")
+    expect(c, command, "preview", "has no offset")
     expect(c, f"{command} --execute", "fixed")
     expect(c, command, "healthy")
 
