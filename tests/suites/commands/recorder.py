@@ -9,6 +9,10 @@ from dataclasses import dataclass, field
 
 from tests.harness import wire
 
+INCREMENTAL_ALTER_CONFIGS = 44
+# The end of that request: the flag, and no tagged fields.
+VALIDATE_ONLY = b"\1\0"
+
 
 @dataclass
 class Traffic:
@@ -17,7 +21,9 @@ class Traffic:
     requests: list[bytes] = field(default_factory=list)
 
     def has_key(self, *api_keys: int) -> bool:
-        return any(int.from_bytes(request[:2], "big") in api_keys for request in self.requests)
+        """A config change that is only validated does not count."""
+        keys = ((int.from_bytes(request[:2], "big"), request.endswith(VALIDATE_ONLY)) for request in self.requests)
+        return any(key in api_keys for key, is_check in keys if not (key == INCREMENTAL_ALTER_CONFIGS and is_check))
 
     def has_text(self, text: str) -> bool:
         return any(text.encode() in request for request in self.requests)

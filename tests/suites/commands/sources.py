@@ -350,13 +350,14 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--logbus", type=lambda path: Path(path).resolve(), required=True, help="the binary to test")
     parser.add_argument("--cases", type=int, default=150)
+    parser.add_argument("--only", type=int, nargs="+", metavar="CASE", help="repeat only these of the cases")
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     counts = Counter[str]()
     with ExitStack() as cleanup:
         world = World(options.logbus, options.cases, cleanup)
-        for number in range(options.cases):
+        for number in options.only or range(options.cases):
             rng = Random(f"{options.seed} {number}")
             case = generate(rng)
             expected = expect_of_service(case) if case.command in SERVICE_COMMANDS else expect(case)

@@ -197,19 +197,26 @@ pub fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams
     let producer = ProducerConfig::from_properties(&properties).map_err(config_error)?;
     let topic = options.value("topic").map_err(option_error)?.unwrap_or_default();
     streams.out.flush()?;
-    if kind.is_some() {
-        // A schema must not be registered for records that will be refused.
-        client.guard.check_change("Produce").map_err(|error| Stop::Failure(error.to_string()))?;
-    }
+
     let limits = SendLimits { max_request_size: producer.max_request_size, max_block: client.api_timeout };
-    let producer = Producer::new(Cluster::new(client), producer);
+    let cluster = Cluster::new(client);
+    let producer = Producer::new(cluster.clone(), producer);
     block_on(async {
         let schemas = match kind {
-            Some(kind) => Some(LineSchemas::new(kind, bootstrap, topic, &settings).await?),
+            Some(kind) => {
+                check_writable(&cluster).await.map_err(|error| Stop::Failure(error.to_string()))?;
+                Some(LineSchemas::new(kind, bootstrap, topic, &settings).await?)
+            }
             None => None,
         };
         send(producer, limits, topic, &reader, schemas.as_ref(), options.has("sync"), streams).await
     })
+}
+
+/// A schema must not be registered for records that will be refused. Only a connection shows whose guards apply.
+async fn check_writable(cluster: &Cluster) -> Result<(), ClientError> {
+    cluster.recent_metadata(&[]).await?;
+    cluster.config().guard.check_change("Produce")
 }
 
 fn config_error(error: ClientError) -> Stop {
