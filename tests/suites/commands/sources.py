@@ -371,7 +371,7 @@ def main() -> int:
             counts.update(["cases", *expected.outcomes])
     due = (*OUTCOMES, "conflict", *OUTCOMES_OF_SERVICES)
     print(f"seed {options.seed}: {counts['cases']} cases:", ", ".join(f"{counts[name]} {name}" for name in due))
-    idle = [name for name in due if not counts[name]]
+    idle = [name for name in due if not counts[name] and not options.only]
     if counts["violations"] or idle:
         print(f"FAILED: {counts['violations']} violations; outcomes that never occurred: {idle}")
         return 1
