@@ -239,6 +239,10 @@ fn the_topic_of_a_coordinator_stays_compacted() {
         assert!(refused.code == 1 && refused.err.contains("the coordinators would lose"), "{change}: {refused:?}");
     }
     site.done("configs set cleanup.policy=compact --topic __consumer_offsets");
+
+    let manifest = r#"{"topics": {"__consumer_offsets": {"configs": {"cleanup.policy": "delete"}}}}"#;
+    let refused = site.run("apply -f - --execute", manifest);
+    assert!(refused.code == 1 && refused.err.contains("the coordinators would lose"), "{refused:?}");
 }
 
 #[test]

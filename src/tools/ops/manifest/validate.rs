@@ -53,7 +53,7 @@ pub async fn validate<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<Va
     add_partitions(cluster, &possible, true, &mut results).await?;
     set_configs(cluster, &possible, true, &mut results).await?;
     set_quotas(cluster, &possible, true, &mut results).await?;
-    validation.rejected = Box::pin(protect_remote_metadata(cluster, &possible)).await?;
+    validation.rejected = Box::pin(protect_internal_topics(cluster, &possible)).await?;
 
     let failures = results.into_iter().filter_map(|(change, result)| Some((change, result.err()?)));
     let local = possible.iter().filter_map(|change| Some((*change, check_locally(cluster, change).err()?)));
@@ -80,8 +80,8 @@ pub async fn preview(cluster: &Cluster, changes: &[Change]) -> Result<Impact> {
     Ok(impact)
 }
 
-/// Rejects the changes that would damage the metadata topic of tiered storage.
-async fn protect_remote_metadata<'a>(cluster: &Cluster, changes: &[&'a Change]) -> Result<Vec<Rejection<'a>>> {
+/// Rejects the changes that would damage the topic of a coordinator, or the metadata topic of tiered storage.
+async fn protect_internal_topics<'a>(cluster: &Cluster, changes: &[&'a Change]) -> Result<Vec<Rejection<'a>>> {
     let reason_of = |checked: Result<()>| match checked {
         Err(OpsError::Blocked { message, hint, .. }) => Ok(Some(format!("{message}; {hint}"))),
         other => other.map(|()| None),
@@ -89,14 +89,14 @@ async fn protect_remote_metadata<'a>(cluster: &Cluster, changes: &[&'a Change]) 
     let reject = |change: &'a Change, reason: String| Rejection { change, reason, depends_on_caller: false };
     let mut rejected = Vec::new();
     for &change in changes {
-        let damage = match change.step {
-            Step::DeleteTopic => Damage::Delete,
-            Step::AddPartitions(_) => Damage::AddPartitions,
-            _ => continue,
+        let checked = match change.step {
+            Step::DeleteTopic => protection::check_topic(cluster, &change.name, Damage::Delete).await,
+            Step::AddPartitions(_) => protection::check_topic(cluster, &change.name, Damage::AddPartitions).await,
+            _ => config_proposals(&[change]).1.iter().try_for_each(protection::check_stays_compacted),
         };
-        let reason = reason_of(protection::check_topic(cluster, &change.name, damage).await)?;
-        rejected.extend(reason.map(|reason| reject(change, reason)));
+        rejected.extend(reason_of(checked)?.map(|reason| reject(change, reason)));
     }
+
     if let Some(reason) = reason_of(protection::check_configs(cluster, &config_proposals(changes).1).await)? {
         for &change in changes {
             if config_proposals(&[change]).1.iter().any(|each| impact::reaches_retention_of(each, METADATA_TOPIC)) {

@@ -70,7 +70,7 @@ pub async fn check_configs(cluster: &Cluster, proposed: &[Proposal]) -> Result<(
 }
 
 /// Refuses a cleanup policy under which retention would delete the offsets of idle groups, or open transactions.
-fn check_stays_compacted((resource, changes): &Proposal) -> Result<()> {
+pub(crate) fn check_stays_compacted((resource, changes): &Proposal) -> Result<()> {
     let allows_deletion = |(name, change): &(String, Change)| {
         name == "cleanup.policy"
             && match change {

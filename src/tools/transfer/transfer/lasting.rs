@@ -13,11 +13,8 @@ use crate::fetch;
 use logbus_client::{
     At, Cluster, CommittedOffset, ErrorKind, OffsetAt, PROGRESS_TOPIC, Producer, ProducerConfig, ProducerRecord, Topics,
 };
-use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_model::{CollectRows as _, ErrorCode, OFFSETS_TOPIC};
 use logbus_ops::Result;
-
-/// The replication factor of [`PROGRESS_TOPIC`], if the cluster has that many brokers and the first job's topic no more.
-const MIN_REPLICAS: usize = 3;
 
 /// The value of a record in [`PROGRESS_TOPIC`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -81,9 +78,10 @@ pub async fn save(cluster: &Cluster, group: &str, topic: &str, offsets: &[(At, C
     let (identity, source) = TopicIdentity::look_up(cluster, topic).await?;
     let metadata = cluster.metadata(Topics::Named(&[PROGRESS_TOPIC.to_owned()])).await?;
     if !metadata.topics.get(PROGRESS_TOPIC).is_some_and(|own| own.error.is_ok()) {
-        // All jobs share it, so one topic with a single replica must not make every restart unsafe.
-        let replicas =
-            source.partitions.iter().map(|partition| partition.replicas.len()).fold(MIN_REPLICAS, usize::max);
+        // All jobs share it, so it is as safe as the groups' offsets, and not only as the first job's topic.
+        let of_offsets = cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()])).await?;
+        let partitions = of_offsets.topics.values().chain([&source]).filter_map(|topic| topic.partitions.first());
+        let replicas = partitions.map(|partition| partition.replicas.len()).max().unwrap_or(1);
         keyed_topic::create(cluster, PROGRESS_TOPIC, i16::try_from(replicas.min(metadata.brokers.len())).ok()).await?;
         // This waits until the partition has a leader.
         fetch::log_offset(cluster, &(PROGRESS_TOPIC.to_owned(), 0), OffsetAt::Latest).await?;
