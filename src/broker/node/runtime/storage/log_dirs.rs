@@ -417,12 +417,21 @@ impl LogDirs {
     #[cfg(test)]
     pub(crate) fn open_when_released(paths: &[PathBuf], node: BrokerId) -> LogDirs {
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
-        loop {
-            match LogDirs::open(paths, &paths[0], node, "c") {
-                Err(LogDirError::InUse(_)) if std::time::Instant::now() < deadline => std::thread::yield_now(),
-                result => return result.unwrap(),
+        // The directories are released one by one, and a later one that is still locked would be left out.
+        let was_in_use = |path: &PathBuf| matches!(Self::open_one(path), Ok(_) | Err(LogDirError::InUse(_)));
+
+        let dirs = loop {
+            let may_wait = std::time::Instant::now() < deadline;
+            match LogDirs::open_keeping_markers(paths, &paths[0], node, "c") {
+                Err(LogDirError::InUse(_)) if may_wait => {}
+                Ok(dirs) if may_wait && dirs.left_out.iter().any(was_in_use) => {}
+                result => break result.unwrap(),
             }
-        }
+            std::thread::yield_now();
+        };
+
+        dirs.allow_writes(|dir, error| _ = dir.fail_with(&error));
+        dirs
     }
 
     /// Like [`LogDirs::open`], but keeps the clean shutdown markers until [`LogDirs::allow_writes`].
