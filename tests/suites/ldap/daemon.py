@@ -44,9 +44,13 @@ class Daemon(AdminDaemon):
         session = json.load(self.send("/api/session", headers))
         return session["user"], session["role"]
 
-    def sign_in(self, user: str) -> dict[str, str]:
-        """Submits the console's form, and returns the header with the session cookie."""
-        with self.send("/api/session", {}, {"username": user, "password": password(user)}) as response:
+    def submit(self, user: str, secret: str | None = None) -> http.client.HTTPResponse:
+        """Submits the console's form."""
+        return self.send("/api/session", {}, {"username": user, "password": secret or password(user)})
+
+    def sign_in(self, user: str, secret: str | None = None) -> dict[str, str]:
+        """Returns the header with the cookie of a new session."""
+        with self.submit(user, secret) as response:
             assert response.status == 200, response.read()
             return {"Cookie": response.headers["Set-Cookie"].split(";")[0]}
 

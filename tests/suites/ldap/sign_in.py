@@ -6,6 +6,7 @@ import signal
 import subprocess
 import tempfile
 from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPResponse
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,8 @@ from tests.harness.waits import wait_until
 from tests.suites.ldap.daemon import Daemon, basic
 from tests.suites.ldap.directory import (
     GROUPS,
+    HOTP_CODES,
+    MANY_GROUPS,
     ODD_NAME,
     PASSWORD_SUFFIX,
     PEOPLE,
@@ -34,6 +37,7 @@ GROUP_GRANTS = {
     group_dn("operators"): {"role": "operator"},
     group_dn("posix"): {"role": "viewer"},
 }
+EVERYONE = {"default": {"role": "viewer"}}
 
 
 class Scene:
@@ -57,7 +61,7 @@ class Scene:
             "timeout": "60s",
         }
         ldap = {key: value for key, value in (defaults | settings).items() if value is not None}
-        section = {"ldap": ldap, "default": {"role": "none"}, "groups": GROUP_GRANTS, **(access or {})}
+        section = {"ldap": ldap, "groups": GROUP_GRANTS, **(access or {})}
         self._daemons += 1
         return Daemon(self.broker, self.home, f"admin-{self._daemons}", section)
 
@@ -78,12 +82,12 @@ def wait_for_end(stream: HTTPResponse) -> None:
     wait_until("the stream ends", lambda: not stream.read1())
 
 
-def the_form_and_basic_work_over_ldaps_with_one_bind(scene: Scene) -> None:
+def the_form_and_basic_work_over_ldaps_with_one_bind_each(scene: Scene) -> None:
     with scene.daemon() as daemon:
-        known = len(scene.directory.binds())
+        known = scene.directory.bind_count("ann")
         assert daemon.identity(daemon.sign_in("ann")) == ("ann", "admin")
-        assert daemon.status(basic("ann")) == 200
-        assert sum(user_dn("ann") in line for line in scene.directory.binds()[known:]) == 1
+        assert [daemon.status(basic("ann")) for _ in range(3)] == [200] * 3
+        assert scene.directory.bind_count("ann") == known + 2
 
         check_refused(daemon, basic("ann", password("bob")), 401, "at user bind", user_dn("ann"), "invalidCredentials")
         check_refused(daemon, basic(password("ann"), "ann"), 401, "at user search", "no entry")
@@ -189,7 +193,7 @@ def a_misconfigured_search_is_not_a_wrong_password(scene: Scene) -> None:
 
     with scene.daemon(user_base=f"ou=missing,{PEOPLE}") as daemon:
         check_refused(daemon, basic("ann"), 503, "at user search", "noSuchObject")
-    with scene.daemon({"groups": {}}, group_base=f"ou=missing,{GROUPS}") as daemon:
+    with scene.daemon({"groups": {}, **EVERYONE}, group_base=f"ou=missing,{GROUPS}") as daemon:
         check_refused(daemon, basic("ann"), 503, "at group search", "noSuchObject")
 
 
@@ -236,9 +240,86 @@ def sessions_and_streams_end_with_the_access(scene: Scene) -> None:
         assert daemon.identity(sessions["mover"]) == ("mover", "operator")
 
 
+def a_user_has_no_role_until_one_is_granted(scene: Scene) -> None:
+    with scene.daemon() as daemon:
+        check_refused(daemon, basic("dan"), 403, "user dan has no role", "access.groups")
+        assert '`"dan": {role: viewer}`' in json.load(daemon.submit("dan"))["message"]
+
+
+def sessions_never_bind_again(scene: Scene) -> None:
+    with scene.daemon(EVERYONE) as daemon:
+        one_time = password("otp") + HOTP_CODES[1]
+        lasting = [daemon.sign_in("otp", one_time), daemon.sign_in("expired")]
+        ending = [daemon.sign_in(user) for user in ["locked", "changer", "changer", "changer"]]
+
+        for user, attribute, value in [
+            ("locked", "pwdAccountLockedTime", "000001010000Z"),
+            ("changer", "userPassword", password("changed")),
+        ]:
+            change = f"replace: {attribute}\n{attribute}: {value}\n-\nreplace: pwdReset\npwdReset: FALSE\n"
+            scene.directory.modify(f"dn: {user_dn(user)}\nchangetype: modify\n{change}")
+        wait_until("the sessions end", lambda: all(daemon.status(session) == 401 for session in ending))
+
+        # These sessions are older, so they are due for a check too.
+        assert [daemon.status(session) for session in lasting] == [200, 200]
+        binds = [scene.directory.bind_count(user) for user in ["otp", "expired", "locked", "changer"]]
+        assert binds == [1, 1, 1, 3], binds
+        daemon.sign_in("changer", password("changed"))
+
+        check_refused(daemon, basic("otp", one_time), 401, "at user bind", "invalidCredentials")
+        assert daemon.submit("otp", one_time).status == 401
+        daemon.sign_in("otp", password("otp") + HOTP_CODES[2])
+
+
+def a_script_with_a_wrong_password_does_not_lock_the_account(scene: Scene) -> None:
+    with scene.daemon(EVERYONE) as daemon, ThreadPoolExecutor(8) as pool:
+        outdated = basic("scripted", password("outdated"))
+        assert set(pool.map(daemon.status, [outdated] * 32)) == {401}
+        assert daemon.submit("scripted", password("outdated")).status == 401
+
+        assert scene.directory.bind_count("scripted") == 1
+        assert daemon.status(basic("scripted")) == 200
+
+
+def a_temporary_password_must_be_changed_first(scene: Scene) -> None:
+    with scene.daemon(EVERYONE) as daemon:
+        check_refused(daemon, basic("temporary"), 401, "at user bind", "was reset")
+        assert "change it in the directory" in json.load(daemon.submit("temporary"))["message"]
+
+
+def groups_are_paged_up_to_the_limit_of_the_server(scene: Scene) -> None:
+    access = {"groups": {group_dn(f"many-{MANY_GROUPS - 1}"): {"role": "operator"}}}
+    with scene.daemon(access) as daemon:
+        check_refused(daemon, basic("joiner"), 503, "at group search", "at most 500 entries", "size.prtotal")
+
+    paging = Directory(scene.home, None, "paging", size_limit="size=500 size.prtotal=unlimited")
+    with paging, scene.daemon(access, url=paging.url, ca_file=None) as daemon:
+        assert daemon.identity(basic("joiner")) == ("joiner", "operator")
+
+
+def the_next_server_takes_over_only_from_one_that_does_not_respond(scene: Scene) -> None:
+    with Directory(scene.home, None, "first") as first, Directory(scene.home, None, "second") as second:
+        with scene.daemon(url=[first.url, second.url], ca_file=None) as daemon:
+            assert daemon.status(basic("ann", password("outdated"))) == 401
+            assert second.binds() == []
+
+            first.stop()
+            assert daemon.identity(daemon.sign_in("ann")) == ("ann", "admin")
+            assert daemon.status(basic("ann", password("outdated"))) == 401
+            assert second.bind_count("ann") == 1
+
+        first.start()
+        first.wait_until_ready()
+        first.send_signal(signal.SIGSTOP)
+        with scene.daemon(url=[first.url, second.url], ca_file=None, timeout="5s") as daemon:
+            assert daemon.identity(basic("bob")) == ("bob", "operator")
+
+
 def mistakes_in_the_config_stop_the_daemon(scene: Scene) -> None:
     for daemon, expected in [
         (scene.daemon({"groups": {"sre": {"role": "admin"}}}), "full DN"),
+        (scene.daemon({"groups": {}}), "no user can sign in"),
+        (scene.daemon(url=[]), "at least one server"),
         (scene.daemon({"kafka": {}}), "cannot be combined with Kafka credentials"),
         (scene.daemon(ca_file="missing.pem"), "access.ldap.ca_file"),
         (scene.daemon(bind_password={"file": "missing"}), "access.ldap.bind_password: cannot read"),
@@ -255,7 +336,7 @@ def mistakes_in_the_config_stop_the_daemon(scene: Scene) -> None:
 
 
 TESTS = [
-    the_form_and_basic_work_over_ldaps_with_one_bind,
+    the_form_and_basic_work_over_ldaps_with_one_bind_each,
     start_tls_encrypts_the_binds,
     no_password_is_sent_if_tls_fails,
     nested_groups_count_up_to_the_depth,
@@ -271,6 +352,12 @@ TESTS = [
     a_directory_that_hangs_times_out,
     a_session_is_suspended_while_the_directory_is_down,
     sessions_and_streams_end_with_the_access,
+    a_user_has_no_role_until_one_is_granted,
+    sessions_never_bind_again,
+    a_script_with_a_wrong_password_does_not_lock_the_account,
+    a_temporary_password_must_be_changed_first,
+    groups_are_paged_up_to_the_limit_of_the_server,
+    the_next_server_takes_over_only_from_one_that_does_not_respond,
 ]
 
 
