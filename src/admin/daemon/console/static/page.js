@@ -3,6 +3,7 @@
 import { drawWithResources, resource, startRefreshing } from "./lib/api.js";
 import { Context, clusterLink, currentRoute } from "./lib/context.js";
 import { h, patch } from "./lib/dom.js";
+import { claimHistoryEntry, enterCluster, enterSession, isDiscarded } from "./lib/scope.js";
 import { empty, failure, skeleton } from "./ui/parts.js";
 import { openSearch } from "./ui/search.js";
 import { closeMenus, setTheme, shell } from "./ui/shell.js";
@@ -21,7 +22,7 @@ import { queryView } from "./views/query.js";
 import { reassignmentsView } from "./views/reassignments.js";
 import { schemasView, subjectView } from "./views/schemas.js";
 import { securityView } from "./views/security.js";
-import { signInView } from "./views/sign-in.js";
+import { deniedView, signInView } from "./views/sign-in.js";
 import { topicsView, topicView } from "./views/topics.js";
 import { transactionsView } from "./views/transactions.js";
 
@@ -70,19 +71,24 @@ const notFound = (what) => [
 function expand(cluster, { parts, query }) {
   if (parts[0] === "topics" && /^\d+$/.test(parts[2] ?? ""))
     query.set("partition", parts.splice(2, 1, "records").join());
-  history.replaceState(null, "", clusterLink(cluster, ...parts) + (query.size ? `?${query}` : ""));
+  history.replaceState(history.state, "", clusterLink(cluster, ...parts) + (query.size ? `?${query}` : ""));
 }
 
 /** @returns {Child} */
 function page() {
   current = undefined;
   /** @type {Resource<Session>} */
-  const { data: session, error } = resource("api/session", 60_000);
+  const { data: session, error } = resource("api/session", 10_000);
+  if (error?.status === 403) return enterSession(undefined) && deniedView(error);
   if (!session) return h("main.alone", null, error ? failure(error) : skeleton());
+  if (!enterSession(session)) return null;
+  if (session.is_signed_in) claimHistoryEntry(session.user);
+
   // A daemon may accept anonymous callers and still let users sign in for more rights.
   const wantsSignIn = currentRoute().parts[0] === "sign-in" || currentRoute().query.has("sign_in_error");
   if (wantsSignIn && session.can_sign_out) history.replaceState(null, "", "#/");
   else if (wantsSignIn || !session.is_signed_in) return signInView(session, currentRoute().query.get("sign_in_error"));
+
   const isList = currentRoute().parts.length === 0;
   /** @type {Resource<{clusters: Cluster[]}>} */
   const brief = resource("api/clusters?brief", 10_000);
@@ -90,6 +96,7 @@ function page() {
   const list = brief.data && brief.data.clusters.length > 1 ? resource("api/clusters", isList ? 2_000 : 10_000) : brief;
   /** @type {Cluster[]} */
   const clusters = (list.data ?? brief.data)?.clusters ?? [];
+  if (isList && clusters.length > 1 && !enterCluster(undefined)) return null;
   if (!clusters[0] || (isList && !list.data))
     return shell(session, [], null, list.error ? failure(list.error) : skeleton());
   if (isList && clusters.length > 1) return shell(session, clusters, null, clustersView(clusters, list));
@@ -99,6 +106,7 @@ function page() {
     parts: [, name, ...parts],
     query,
   } = currentRoute();
+  if (!enterCluster(name)) return null;
   const cluster = clusters.find((each) => each.name === name);
   if (!cluster) return shell(session, clusters, null, notFound(`This daemon has no cluster named ${name}.`));
   const context = new Context(session, cluster, parts, query);
@@ -130,6 +138,8 @@ function page() {
 }
 
 function draw() {
+  if (isDiscarded) return;
+
   const section = () => app.querySelector(".sidebar [aria-current]");
   const previous = section();
   drawWithResources(() => patch(app, page()));

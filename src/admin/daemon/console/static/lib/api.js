@@ -108,12 +108,6 @@ export function refresh(prefix = "") {
   for (const [url, entry] of cache) if (url.startsWith(prefix)) entry.nextAt = 0;
 }
 
-/** Drops all data, which belongs to the previous user. */
-export function forget() {
-  cache.clear();
-  onChange();
-}
-
 /**
  * Starts refreshing, and calls `listener` after each response.
  * @param {() => void} listener

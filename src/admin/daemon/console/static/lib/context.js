@@ -114,7 +114,7 @@ export class Context {
       if (value) query.set(name, value);
       else query.delete(name);
     }
-    history.replaceState(null, "", this.link(...this.parts) + (query.size ? `?${query}` : ""));
+    history.replaceState(history.state, "", this.link(...this.parts) + (query.size ? `?${query}` : ""));
     redraw();
   }
 

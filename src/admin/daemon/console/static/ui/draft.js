@@ -5,7 +5,6 @@ import { redraw } from "../lib/context.js";
 import { h } from "../lib/dom.js";
 
 /** @import { ApiError } from "../lib/api.js" */
-/** @import { Context } from "../lib/context.js" */
 /** @import { Child } from "../lib/types" */
 
 /**
@@ -58,11 +57,11 @@ export class Draft {
     }
     [this.isChecking, this.isOutdated] = [false, edits !== this.#edits];
     redraw();
-    return this.isOutdated || current?.draft !== this ? undefined : this.result;
+    return this.isOutdated || current !== this ? undefined : this.result;
   }
 }
 
-/** @type {{user: string | null, draft: Draft<any, any>} | undefined} */
+/** @type {Draft<any, any> | undefined} */
 let current;
 addEventListener("hashchange", () => {
   current = undefined;
@@ -71,13 +70,12 @@ addEventListener("hashchange", () => {
 /**
  * Returns the draft of the open view.
  * @template Input
- * @param {Context} context
  * @param {() => Input} start
  * @returns {Draft<Input, any>}
  */
-export function draftOf({ session: { user } }, start) {
-  if (!current || current.user !== user) current = { user, draft: new Draft(start()) };
-  return current.draft;
+export function draftOf(start) {
+  current ??= new Draft(start());
+  return current;
 }
 
 /**

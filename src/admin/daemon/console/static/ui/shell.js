@@ -1,12 +1,12 @@
 // The frame around every view: the top bar and the navigation.
 
-import { forget, request } from "../lib/api.js";
 import { clusterLink, redraw } from "../lib/context.js";
 import { h } from "../lib/dom.js";
 import { capitalized, count } from "../lib/format.js";
 import { icon } from "./icons.js";
 import { button, clusterName, segments, shortcut, status } from "./parts.js";
 import { openSearch } from "./search.js";
+import { signOut } from "./sign-out.js";
 import { timeZonePicker } from "./time-input.js";
 import { summary } from "./verdict.js";
 
@@ -67,7 +67,6 @@ function userMenu({ user, role, can_read_records: canRead, can_sign_out: canSign
     ["light", "Light"],
     ["dark", "Dark"],
   ];
-  const signOut = () => request("api/session", { method: "DELETE" }).then(forget, forget);
   return h(
     "details.menu.user-menu",
     null,

@@ -193,7 +193,7 @@ function outcome({ isChecking, error, result, isOutdated, input }) {
  */
 export function connectorEditor(context, clusters, connector) {
   /** @type {ConnectorDraft} */
-  const draft = draftOf(context, () => {
+  const draft = draftOf(() => {
     const { name: _, ...config } = connector?.config ?? {};
     /** @type {Input} */
     const input = {

@@ -60,7 +60,7 @@ function verdict({ existing_version: existing, latest_version: latest, compatibi
  */
 export function schemaEditor(context, base) {
   /** @type {Draft<Input, SchemaCheck>} */
-  const draft = draftOf(context, () => ({
+  const draft = draftOf(() => ({
     subject: base?.subject ?? "",
     type: String(base?.type ?? "AVRO"),
     text: base?.text ?? "",

@@ -1,11 +1,13 @@
-// The sign-in page.
+// The pages of a caller who is not let in: the sign-in form, or the reason why signing in cannot help.
 
-import { forget, request } from "../lib/api.js";
+import { request } from "../lib/api.js";
 import { redraw } from "../lib/context.js";
 import { h, onSubmit } from "../lib/dom.js";
 import { capitalized } from "../lib/format.js";
+import { isClaimed, restart } from "../lib/scope.js";
 import { notice } from "../ui/parts.js";
 
+/** @import { ApiError } from "../lib/api.js" */
 /** @import { Session } from "../lib/types" */
 
 let [lastError, isBusy] = ["", false];
@@ -16,12 +18,11 @@ async function signIn(credentials) {
   redraw();
   try {
     await request("api/session", { body: credentials });
-    forget();
+    restart();
   } catch (error) {
-    lastError = /** @type {Error} */ (error).message;
+    [lastError, isBusy] = [/** @type {Error} */ (error).message, false];
+    redraw();
   }
-  isBusy = false;
-  redraw();
 }
 
 /**
@@ -50,7 +51,9 @@ function form(submit, fields) {
  */
 export function signInView({ methods }, providerError) {
   const error = lastError || providerError;
-  const next = new URLSearchParams({ next: providerError ? "#/" : location.hash || "#/" });
+  // The provider returns to a new history entry, perhaps with another user, who must not get this one's search.
+  const view = isClaimed() ? location.hash.replace(/\?.*/s, "") : location.hash;
+  const next = new URLSearchParams({ next: providerError ? "#/" : view || "#/" });
   return h(
     "main.alone",
     null,
@@ -70,6 +73,33 @@ export function signInView({ methods }, providerError) {
       methods.includes("token") && form("Sign in with the token", [["token", "Access token", "password", "off"]]),
       methods.length === 0 &&
         notice("warn", "This daemon accepts only client certificates. Install yours in the browser."),
+    ),
+  );
+}
+
+/**
+ * Renders the reason why the daemon does not serve this caller, which names the config that would.
+ * @param {ApiError} error
+ */
+export function deniedView({ message, hint }) {
+  const paragraph = (/** @type {string} */ text) => {
+    const parts = capitalized(text).split("`");
+    return h(
+      "p",
+      null,
+      parts.map((part, index) => (index % 2 ? h("code", null, part) : part)),
+    );
+  };
+  return h(
+    "main.alone.denied",
+    null,
+    h(
+      "div.card.sign-in",
+      { role: "alert" },
+      h("img", { src: "web/icon.svg", alt: "" }),
+      h("h1", null, "Access denied"),
+      paragraph(message),
+      hint && paragraph(hint),
     ),
   );
 }
