@@ -92,7 +92,7 @@ async fn protect_internal_topics<'a>(cluster: &Cluster, changes: &[&'a Change]) 
         let checked = match change.step {
             Step::DeleteTopic => protection::check_topic(cluster, &change.name, Damage::Delete).await,
             Step::AddPartitions(_) => protection::check_topic(cluster, &change.name, Damage::AddPartitions).await,
-            _ => config_proposals(&[change]).1.iter().try_for_each(protection::check_stays_compacted),
+            _ => config_proposals(&[change]).1.iter().try_for_each(protection::check_cleanup_policy),
         };
         rejected.extend(reason_of(checked)?.map(|reason| reject(change, reason)));
     }

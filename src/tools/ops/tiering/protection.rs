@@ -6,7 +6,7 @@ use crate::configs::impact::{Proposal, shortens_retention_of};
 use crate::configs::{Change, ResourceType};
 use crate::{OpsError, Result};
 use logbus_client::{Cluster, Topics};
-use logbus_model::{SuggestedCommand, TopicName, plural};
+use logbus_model::{SHARE_STATE_TOPIC, SuggestedCommand, TopicName, plural};
 
 /// A change that makes brokers lose the records of a topic, or look for them in another partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ pub(crate) fn is_coordinator_topic(topic: &str) -> bool {
 /// # Errors
 /// As for [`check_topic`].
 pub async fn check_configs(cluster: &Cluster, proposed: &[Proposal]) -> Result<()> {
-    proposed.iter().try_for_each(check_stays_compacted)?;
+    proposed.iter().try_for_each(check_cleanup_policy)?;
 
     if !Box::pin(shortens_retention_of(cluster, proposed, METADATA_TOPIC)).await? {
         return Ok(());
@@ -69,18 +69,21 @@ pub async fn check_configs(cluster: &Cluster, proposed: &[Proposal]) -> Result<(
     }
 }
 
-/// Refuses a cleanup policy under which retention would delete the offsets of idle groups, or open transactions.
-pub(crate) fn check_stays_compacted((resource, changes): &Proposal) -> Result<()> {
-    let allows_deletion = |(name, change): &(String, Change)| {
+/// Refuses a cleanup policy under which a coordinator would lose state, such as the offsets of idle groups.
+pub(crate) fn check_cleanup_policy((resource, changes): &Proposal) -> Result<()> {
+    // A share partition has many updates under one key, so its topic is the one that must not be compacted.
+    let (needed, harmful) =
+        if resource.name == SHARE_STATE_TOPIC { ("delete", "compact") } else { ("compact", "delete") };
+    let loses_state = |(name, change): &(String, Change)| {
         name == "cleanup.policy"
             && match change {
-                Change::Set(policy) | Change::Append(policy) => policy.contains("delete"),
-                Change::Subtract(policy) => policy.contains("compact"),
+                Change::Set(policy) | Change::Append(policy) => policy.contains(harmful),
+                Change::Subtract(policy) => policy.contains(needed),
                 Change::Unset => true,
             }
     };
     let is_coordinators = resource.kind == ResourceType::Topic && is_coordinator_topic(&resource.name);
-    if !is_coordinators || !changes.iter().any(allows_deletion) {
+    if !is_coordinators || !changes.iter().any(loses_state) {
         return Ok(());
     }
 
@@ -149,6 +152,17 @@ fn refusal(damage: Damage, dependents: &str) -> OpsError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_coordinators_topic_keeps_its_own_cleanup_policy() {
+        let is_allowed = |topic: &str, policy: &str| {
+            let change = ("cleanup.policy".to_owned(), Change::Set(policy.to_owned()));
+            check_cleanup_policy(&(crate::configs::Resource::topic(topic), vec![change])).is_ok()
+        };
+
+        assert!(is_allowed("__consumer_offsets", "compact") && !is_allowed("__consumer_offsets", "compact,delete"));
+        assert!(is_allowed(SHARE_STATE_TOPIC, "delete") && !is_allowed(SHARE_STATE_TOPIC, "compact"));
+    }
 
     #[test]
     fn only_a_complete_view_without_tiered_topics_lifts_the_protection() {
