@@ -69,6 +69,7 @@ pub fn table(access: &AccessSection, clusters: Option<&[&str]>) -> Result<GrantT
     let mut table = GrantTable {
         anonymous: access.anonymous.as_ref().map_or(Ok(Vec::new()), |entry| grants("anonymous", entry))?,
         default: access.default.as_ref().map_or(Ok(Vec::new()), |entry| grants("default", entry))?,
+        is_default_built_in: access.default.is_none(),
         users: access.users.iter().map(|each| listed("users", each)).try_to_map()?,
         groups: access.groups.iter().map(|each| listed("groups", each)).try_to_map()?,
     };
@@ -82,6 +83,23 @@ pub fn table(access: &AccessSection, clusters: Option<&[&str]>) -> Result<GrantT
         table.default.push(ClusterGrant::everywhere(Grant::of(Role::Viewer)));
     }
     Ok(table)
+}
+
+/// Rejects a config in which no user who authenticates could get a role.
+pub(crate) fn check_any_role(table: &GrantTable, has_named_users: bool) -> Result<(), ActionError> {
+    let has_default = !table.default.is_empty() && (has_named_users || !table.is_default_built_in);
+    if has_default || !table.anonymous.is_empty() || !table.users.is_empty() || !table.groups.is_empty() {
+        return Ok(());
+    }
+
+    let error = ActionError::usage("no user can sign in, because none has a role");
+    Err(error.with_hint(if has_named_users {
+        "add `users: {NAME: {role: viewer}}` to `access` in the config file, or give every user a role with \
+         --default-role viewer"
+    } else {
+        "add `groups: {GROUP: {role: viewer}}` or `users: {NAME: {role: viewer}}` to `access` in the config file; to \
+         let in every user of the identity provider or the directory, add `default: {role: viewer}`"
+    }))
 }
 
 /// Rejects a connector pattern that names a Connect cluster which none of its clusters has.

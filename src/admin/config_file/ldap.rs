@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
+use super::file::List;
 use super::secret::Secret;
 use logbus_actions::ActionError;
 use logbus_admin::access::{GrantTable, LdapConfig, LdapLogin};
@@ -13,7 +14,7 @@ use logbus_text::display::parse_duration;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LdapSection {
-    url: String,
+    url: List,
     #[serde(default)]
     start_tls: bool,
     #[serde(default)]
@@ -35,7 +36,7 @@ impl LdapSection {
     pub(crate) fn login(self, grants: &GrantTable, has_oidc: bool) -> Result<LdapLogin, ActionError> {
         let timeout = self.timeout.as_deref().map(parse_duration).transpose();
         let config = LdapConfig {
-            url: self.url,
+            urls: self.url.0,
             start_tls: self.start_tls,
             allow_plaintext: self.allow_plaintext,
             ca_file: self.ca_file,

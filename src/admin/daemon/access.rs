@@ -2,7 +2,7 @@
 //!
 //! An [`Authenticator`] turns [`Credentials`] into an [`Identity`]. They come from the `Authorization` header or from one
 //! of the console's `sessions`. `permissions` lists what each route requires, and `audit` records changes and denials.
-//! [`AccessPolicy`] is the authenticator of `logbus admin`; a broker has its own.
+//! `logbus admin` uses [`AccessPolicy`], or [`LocalAccess`] while no access is configured. A broker has its own authenticator.
 
 pub(crate) mod audit;
 mod cookies;
@@ -11,7 +11,10 @@ mod grants;
 mod identity;
 mod kafka_login;
 mod ldap;
+mod login;
 mod login_cache;
+mod mcp_tokens;
+mod local;
 mod oidc;
 mod password_file;
 pub(crate) mod permissions;
@@ -28,12 +31,16 @@ use axum::response::{IntoResponse as _, Response};
 
 pub use audit::{AuditEvent, AuditFile, AuditSink, ClientChange, EventKind, Outcome};
 pub use credentials::Credentials;
-pub use grants::{ClusterGrant, GrantTable};
+pub use grants::{ClusterGrant, GrantTable, UserOrigin};
 pub(crate) use identity::ANONYMOUS;
 pub use identity::{Identity, KafkaUser};
 pub use kafka_login::KafkaLogin;
 pub use ldap::{LdapConfig, LdapLogin};
+pub use local::LocalAccess;
 pub use logbus_grants::Role;
+pub use login::Login;
+pub(crate) use mcp_tokens::ToolRequest;
+pub use mcp_tokens::{McpTokenFile, NewMcpToken};
 pub use oidc::{Oidc, OidcConfig};
 pub use password_file::PasswordFile;
 #[cfg(test)]
@@ -45,6 +52,7 @@ pub(crate) use revocation::Revocation;
 pub(crate) use sessions::Sessions;
 
 use self::audit::Audit;
+use self::login::Via;
 use self::sessions::Proof;
 use crate::{ApiResult, ConnectionInfo, Daemon, Problem};
 use logbus_client::BoxFuture;
@@ -60,6 +68,24 @@ pub(crate) const OTHER_PROCESS: &str =
 pub trait Authenticator: Send + Sync {
     /// Returns the caller of a request. An error with status 401 ends the session that the credentials came from.
     fn authenticate<'a>(&'a self, attempt: Attempt<'a>) -> BoxFuture<'a, ApiResult<Identity>>;
+
+    /// Returns the name of an MCP token with the grants of its user, which the daemon then makes read-only.
+    ///
+    /// # Errors
+    /// Fails if the token is unknown, or its user cannot have one.
+    fn check_mcp_token(&self, _token: &str) -> ApiResult<Identity> {
+        Err(mcp_tokens::not_configured())
+    }
+
+    /// Returns the user of credentials that start a session.
+    fn sign_in<'a>(&'a self, attempt: Attempt<'a>) -> BoxFuture<'a, ApiResult<Identity>> {
+        self.authenticate(attempt)
+    }
+
+    /// Returns the current identity for the [`Identity::login`] of an earlier one. Status 401 means that it has ended.
+    fn resume<'a>(&'a self, _login: &'a Login) -> BoxFuture<'a, ApiResult<Identity>> {
+        Box::pin(async { Err(policy::login_ended()) })
+    }
 
     /// Returns whether requests without credentials are rejected.
     fn requires_credentials(&self) -> bool;
@@ -111,12 +137,12 @@ pub(crate) struct Identified {
 /// Identifies a caller by the `Authorization` header, or else by the session cookie.
 pub(crate) async fn identify(daemon: &Daemon, request: &Parts) -> ApiResult<Identified> {
     if let Some(credentials) = Credentials::from_headers(&request.headers) {
-        let identity = authenticate(daemon, request, Some(&credentials)).await?;
+        let identity = authenticate(daemon, request, Some(&credentials), Via::Header).await?;
         return Ok(Identified { identity, has_session: false });
     }
 
     let Some(session) = daemon.sessions().find(&request.headers) else {
-        return match authenticate(daemon, request, None).await {
+        return match authenticate(daemon, request, None, Via::Header).await {
             Ok(identity) => Ok(Identified { identity, has_session: false }),
             Err(problem) if daemon.sessions().has_only_foreign_cookie(&request.headers) => {
                 Err(problem.with_hint(format!("the session is unknown here; {OTHER_PROCESS}")))
@@ -125,29 +151,56 @@ pub(crate) async fn identify(daemon: &Daemon, request: &Parts) -> ApiResult<Iden
         };
     };
 
-    let mut identity = match &session.proof {
-        Proof::Verified(identity) => identity.clone(),
-        Proof::Credentials(credentials) => {
-            authenticate(daemon, request, Some(credentials)).await.inspect_err(|problem| {
-                if problem.status() == StatusCode::UNAUTHORIZED {
-                    daemon.sessions().end(&request.headers);
-                }
-            })?
-        }
+    let identity = match &session.proof {
+        Proof::Verified(identity) => Ok(identity.clone()),
+        Proof::Credentials(credentials) => authenticate(daemon, request, Some(credentials), Via::Header).await,
+        Proof::Login(login) => resume(daemon, request, login).await,
     };
+    let mut identity = identity.inspect_err(|problem| {
+        if problem.status() == StatusCode::UNAUTHORIZED {
+            daemon.sessions().end(&request.headers);
+        }
+    })?;
+
     identity.expires_at = Some(identity.expires_at.map_or(session.expires_at, |at| at.min(session.expires_at)));
     Ok(Identified { identity, has_session: true })
 }
 
+/// Identifies the caller of a running request again. A password in its header is not verified a second time.
+async fn identify_again(daemon: &Daemon, request: &Parts, earlier: &Identity) -> ApiResult<Identity> {
+    match &earlier.login {
+        Some(login) if Credentials::from_headers(&request.headers).is_some() => resume(daemon, request, login).await,
+        _ => Ok(identify(daemon, request).await?.identity),
+    }
+}
+
+/// Verifies a login, and audits its rejection.
+async fn resume(daemon: &Daemon, request: &Parts, login: &Login) -> ApiResult<Identity> {
+    let authenticator = daemon.config().authenticator.as_ref().ok_or_else(policy::login_ended)?;
+    authenticator.resume(login).await.inspect_err(|problem| {
+        Audit::of_session(daemon, request, EventKind::SignIn, "password", None).deny(problem);
+    })
+}
+
 /// Verifies credentials, and audits their rejection.
-async fn authenticate(daemon: &Daemon, request: &Parts, credentials: Option<&Credentials>) -> ApiResult<Identity> {
+async fn authenticate(
+    daemon: &Daemon,
+    request: &Parts,
+    credentials: Option<&Credentials>,
+    via: Via,
+) -> ApiResult<Identity> {
     let Some(authenticator) = &daemon.config().authenticator else { return Ok(Identity::unrestricted()) };
     let Some(ConnectInfo(connection)) = request.extensions.get::<ConnectInfo<ConnectionInfo>>() else {
         return Err(Problem::internal("internal error: the client address is unknown"));
     };
 
     let attempt = Attempt { credentials, connection, path: request.uri.path() };
-    authenticator.authenticate(attempt).await.inspect_err(|problem| {
+    let checked = match mcp_tokens::find(credentials) {
+        Some(token) => mcp_tokens::authenticate(daemon, &**authenticator, request, token),
+        None if via == Via::Form => authenticator.sign_in(attempt).await,
+        None => authenticator.authenticate(attempt).await,
+    };
+    checked.inspect_err(|problem| {
         if let Some(credentials) = credentials {
             // The name is left out, because it may be a password that was typed into the wrong field.
             Audit::of_session(daemon, request, EventKind::SignIn, credentials.kind(), None).deny(problem);

@@ -32,6 +32,15 @@ impl ClusterGrant {
     }
 }
 
+/// How a user's account came to exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UserOrigin {
+    /// An operator added it by name, to the password file or to Kafka.
+    Named,
+    /// An identity provider or an LDAP directory has it, usually along with everyone else in the company.
+    Provider,
+}
+
 /// The grants of all callers.
 #[derive(Clone, Debug, Default)]
 pub struct GrantTable {
@@ -39,6 +48,8 @@ pub struct GrantTable {
     pub anonymous: Vec<ClusterGrant>,
     /// The grants of authenticated users who match no entry of `users` or `groups`.
     pub default: Vec<ClusterGrant>,
+    /// Whether `default` is built in and not configured. It then applies only to [`UserOrigin::Named`].
+    pub is_default_built_in: bool,
     /// The grants by user name.
     pub users: BTreeMap<String, Vec<ClusterGrant>>,
     /// The grants by the name of a group at the identity provider, or by its DN in the LDAP directory.
@@ -47,11 +58,18 @@ pub struct GrantTable {
 
 impl GrantTable {
     /// Returns the entries that apply to a user, or to an anonymous caller, each with its key below `access`.
-    pub fn entries_of(&self, user: Option<&str>, groups: &[String]) -> Vec<(String, &[ClusterGrant])> {
+    pub fn entries_of(
+        &self,
+        user: Option<&str>,
+        origin: UserOrigin,
+        groups: &[String],
+    ) -> Vec<(String, &[ClusterGrant])> {
         let of_user = user.and_then(|name| Some((format!("users.{name}"), self.users.get(name)?)));
         let of_groups = groups.iter().filter_map(|name| Some((format!("groups.{name}"), self.groups.get(name)?)));
         let mut entries: Vec<_> = of_user.into_iter().chain(of_groups).collect();
-        if entries.is_empty() && user.is_some() {
+
+        let has_default = user.is_some() && (origin == UserOrigin::Named || !self.is_default_built_in);
+        if entries.is_empty() && has_default {
             entries.push(("default".to_owned(), &self.default));
         }
         entries.push(("anonymous".to_owned(), &self.anonymous));
@@ -64,15 +82,27 @@ impl GrantTable {
     }
 
     /// Returns the identity of an authenticated user, who gets everything that their name and their groups grant.
-    pub(super) fn identity(&self, user: &str, groups: &[String]) -> ApiResult<Identity> {
-        let entries = self.entries_of(Some(user), groups);
+    pub(super) fn identity(&self, user: &str, origin: UserOrigin, groups: &[String]) -> ApiResult<Identity> {
+        let entries = self.entries_of(Some(user), origin, groups);
         if entries.is_empty() {
+            let advice = origin.how_to_grant(user);
             return Err(Problem::forbidden(format!(
-                "user {user} has no role; add the user or one of their groups to `access` in the configuration of \
-                 logbus admin"
+                "user {user} has no role; in the config file of logbus admin, an operator can {advice}"
             )));
         }
         Ok(Identity::new(Some(user.to_owned()), entries.into_iter().flat_map(|(_, grants)| grants).cloned()))
+    }
+}
+
+impl UserOrigin {
+    /// Describes the change to the config file that gives a user a role.
+    pub fn how_to_grant(self, user: &str) -> String {
+        // A JSON string is also a valid YAML key, whatever the name contains.
+        let by_name = format!("add `{}: {{role: viewer}}` to access.users", serde_json::Value::from(user));
+        match self {
+            UserOrigin::Named => by_name,
+            UserOrigin::Provider => format!("{by_name}, or one of the user's groups to access.groups"),
+        }
     }
 }
 
@@ -88,11 +118,12 @@ mod tests {
         let mut table = GrantTable {
             anonymous: Vec::new(),
             default: grant(Role::Operator, false),
+            is_default_built_in: false,
             users: [("ann".to_owned(), grant(Role::Viewer, true))].into(),
             groups: [("sre".to_owned(), grant(Role::Admin, false))].into(),
         };
         let of = |table: &GrantTable, user, group: &str| {
-            let grants = table.identity(user, &[group.to_owned()]).ok()?.grants_in("prod");
+            let grants = table.identity(user, UserOrigin::Provider, &[group.to_owned()]).ok()?.grants_in("prod");
             Some((grants.highest_role(), grants.allow_somewhere(Privilege::ReadRecords)))
         };
         assert_eq!(of(&table, "ann", "dev"), Some((Role::Viewer, true)));

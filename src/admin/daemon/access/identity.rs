@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 
-use super::ClusterGrant;
+use super::{ClusterGrant, Login};
 use crate::{ApiResult, ClusterConfig, Problem};
 use logbus_client::{BoxFuture, Cluster};
 use logbus_grants::{Grant, Grants, Role};
@@ -26,11 +26,13 @@ pub struct Identity {
     pub expires_at: Option<TimestampMs>,
     /// The caller's Kafka principal. Without one, requests use the daemon's own.
     pub kafka_user: Option<Arc<dyn KafkaUser>>,
+    /// The means to identify the caller again without their password.
+    pub login: Option<Login>,
 }
 
 impl Identity {
     pub(crate) fn new(user: Option<String>, grants: impl IntoIterator<Item = ClusterGrant>) -> Identity {
-        Identity { user, grants: grants.into_iter().collect(), expires_at: None, kafka_user: None }
+        Identity { user, grants: grants.into_iter().collect(), expires_at: None, kafka_user: None, login: None }
     }
 
     /// Returns the identity of a caller that may do everything that the daemon itself may do.

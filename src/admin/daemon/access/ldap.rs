@@ -1,26 +1,35 @@
 //! Signing in with the password of an LDAP directory.
 //!
-//! `directory` verifies a password and reads the user's groups. This module caches the result, and maps it to grants.
-//! Sessions and streams present their password again and again, so they end when the directory rejects it.
+//! Directories count failed binds, and a one-time password is valid only once, so the user's own bind is never used
+//! as a poll. `passwords` decides when a password is sent, `bind` rechecks the account with the service account, and
+//! `directory` makes the requests. This module maps the account to grants.
 
+mod bind;
 mod config;
 mod directory;
 mod dn;
+mod entry;
 mod failure;
 mod filter;
+mod password_policy;
+mod passwords;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
-use tokio::sync::{Mutex, OwnedSemaphorePermit};
 use tokio::time::Instant;
 
+use self::bind::Account;
+pub(super) use self::bind::LdapBind;
 pub use self::config::LdapConfig;
-use self::directory::{Account, Directory};
+use self::directory::Directory;
 use self::dn::Dn;
 use self::failure::{Failure, Step};
-use super::login_cache::{LoginCache, RECHECK_INTERVAL};
-use super::{GrantTable, Identity, unavailable};
-use crate::{ApiResult, Problem};
+use self::passwords::Passwords;
+use super::login::{Login, Source, Via};
+use super::{GrantTable, Identity, UserOrigin};
+use crate::ApiResult;
 
 /// Maximum number of groups that a log line names.
 const MAX_LOGGED_GROUPS: usize = 10;
@@ -30,27 +39,7 @@ pub struct LdapLogin {
     directory: Arc<Directory>,
     /// The keys of `access.groups` that are DNs, each with its parsed form.
     granted_groups: Vec<(String, Dn)>,
-    logins: LoginCache<Login>,
-}
-
-/// The last check of one user name and password. Concurrent requests wait for the lock and share one check, so that an
-/// outdated password counts only once toward the directory's lockout.
-type Login = Mutex<Option<Check>>;
-
-struct Check {
-    /// The user's account, or `None` if the directory rejected the credentials.
-    result: ApiResult<Option<Arc<Account>>>,
-    finished: Instant,
-}
-
-impl Check {
-    /// Returns whether a request that arrived at this time may use the result.
-    fn is_valid_for(&self, arrived: Instant) -> bool {
-        match self.result {
-            Ok(Some(_)) => arrived < self.finished + RECHECK_INTERVAL,
-            _ => arrived < self.finished,
-        }
-    }
+    passwords: Arc<Passwords>,
 }
 
 impl LdapLogin {
@@ -60,7 +49,9 @@ impl LdapLogin {
     /// Returns a message that names the invalid setting.
     pub fn new(config: LdapConfig, grants: &GrantTable) -> Result<LdapLogin, String> {
         let granted_groups = grants.groups.keys().filter_map(|key| Some((key.clone(), Dn::parse(key)?))).collect();
-        Ok(LdapLogin { directory: Arc::new(Directory::new(config)?), granted_groups, logins: LoginCache::new()? })
+        let directory = Arc::new(Directory::new(config)?);
+        let passwords = Arc::new(Passwords::new(Arc::clone(&directory))?);
+        Ok(LdapLogin { directory, granted_groups, passwords })
     }
 
     /// Checks that the directory can report every group that has a grant.
@@ -71,13 +62,28 @@ impl LdapLogin {
         grants.groups.keys().try_for_each(|key| config::check_group(key, self.directory.group_base()))
     }
 
-    /// Returns the user, or `None` if the directory rejects the credentials.
-    pub(super) async fn verify(&self, user: &str, password: &str, grants: &GrantTable) -> ApiResult<Option<Identity>> {
-        let Some(account) = self.account(user, password).await? else { return Ok(None) };
+    /// Returns the user who has this password.
+    pub(super) async fn verify(
+        &self,
+        user: &str,
+        password: &str,
+        via: Via,
+        grants: &GrantTable,
+        now: Instant,
+    ) -> ApiResult<Identity> {
+        let bind = self.passwords.verify(user, password, via, now).await?;
+        self.resume(&bind, grants, now).await
+    }
+
+    /// Returns the user of an earlier bind, unless their account has changed since.
+    pub(super) async fn resume(&self, bind: &Arc<LdapBind>, grants: &GrantTable, now: Instant) -> ApiResult<Identity> {
+        let account = bind.account(&self.directory, now).await?;
 
         let memberships = self.granted_groups.iter().filter(|(_, dn)| account.groups.contains_key(dn));
         let groups: Vec<String> = memberships.map(|(key, _)| key.clone()).collect();
-        grants.identity(&account.name, &groups).map(Some).inspect_err(|_| log_missing_role(&account))
+        let identity = grants.identity(&account.name, UserOrigin::Provider, &groups);
+        let identity = identity.inspect_err(|_| log_missing_role(&account))?;
+        Ok(Identity { login: Some(Login(Source::Ldap(Arc::clone(bind)))), ..identity })
     }
 
     /// Logs why credentials were refused without a request to the directory.
@@ -89,102 +95,15 @@ impl LdapLogin {
     pub(super) fn log_name_conflict(user: &str) {
         Failure::rejected(Step::RoleMapping, format!("the name {user} belongs to a user in the password file")).log();
     }
-
-    async fn account(&self, user: &str, password: &str) -> ApiResult<Option<Arc<Account>>> {
-        let digest = self.logins.digest(user, password);
-        let (login, permit) = match self.logins.get(&digest) {
-            Some(login) => (login, None),
-            None => {
-                let permit = self.logins.sign_in_permit().await.inspect_err(|_| {
-                    Failure::unavailable(Step::Connect, "too many sign-ins are waiting for the directory").log();
-                })?;
-                (Arc::default(), Some(permit))
-            }
-        };
-
-        let account = self.check(&login, user, password, permit).await?;
-        if account.is_some() {
-            self.logins.remember(&digest, &login);
-        } else {
-            self.logins.forget(&digest);
-        }
-        Ok(account)
-    }
-
-    /// Returns the result of the last check if it is still valid, or else queries the directory.
-    async fn check(
-        &self,
-        login: &Arc<Login>,
-        user: &str,
-        password: &str,
-        permit: Option<OwnedSemaphorePermit>,
-    ) -> ApiResult<Option<Arc<Account>>> {
-        let arrived = Instant::now();
-        let mut last_check = Arc::clone(login).lock_owned().await;
-        if let Some(check) = &*last_check
-            && check.is_valid_for(arrived)
-        {
-            return check.result.clone();
-        }
-
-        let directory = Arc::clone(&self.directory);
-        let user = user.to_owned();
-        let password = password.to_owned();
-        // A task owns the lock and the permit, because the check continues if the client disconnects.
-        let task = logbus_tasks::spawn(async move {
-            let _permit = permit;
-            let result = match directory.authenticate(&user, &password).await {
-                Ok(account) => Ok(Some(Arc::new(account))),
-                Err(failure) => {
-                    failure.log();
-                    if failure.is_rejection() { Ok(None) } else { Err(directory_unavailable()) }
-                }
-            };
-            *last_check = Some(Check { result: result.clone(), finished: Instant::now() });
-            result
-        });
-        task.await.map_err(|_| directory_unavailable())?
-    }
-}
-
-fn directory_unavailable() -> Problem {
-    unavailable(
-        "the password cannot be verified, because the LDAP directory is unavailable; see the log of logbus admin",
-    )
 }
 
 fn log_missing_role(account: &Account) {
     let groups: Vec<&String> = account.groups.values().take(MAX_LOGGED_GROUPS).collect();
     let cause = format!(
-        "no entry of access.users or access.groups matches user {} (groups found: {}) {groups:?}",
+        "user {} has no role; add the user to access.users, or one of their groups to access.groups (groups found: \
+         {}) {groups:?}",
         account.name,
         account.groups.len()
     );
     Failure::rejected(Step::RoleMapping, cause).log();
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-    use std::time::Duration;
-
-    use super::*;
-
-    #[test]
-    fn only_an_accepted_password_is_reused_by_later_requests() {
-        let arrived = Instant::now();
-        let finished = arrived + Duration::from_secs(1);
-        let later = finished + Duration::from_secs(1);
-
-        let account = Account { name: "ann".to_owned(), groups: BTreeMap::new() };
-        let accepted = Check { result: Ok(Some(Arc::new(account))), finished };
-        assert!(accepted.is_valid_for(later));
-        assert!(!accepted.is_valid_for(finished + RECHECK_INTERVAL));
-
-        for result in [Ok(None), Err(directory_unavailable())] {
-            let failed = Check { result, finished };
-            assert!(failed.is_valid_for(arrived));
-            assert!(!failed.is_valid_for(later));
-        }
-    }
 }

@@ -1,4 +1,4 @@
-//! Passwords that another system has accepted, so that it need not verify them for every request.
+//! Passwords that another system has verified, so that it need not verify them for every request.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const MAX_CONCURRENT_SIGN_INS: usize = 8;
 /// How long unknown credentials may wait for their turn.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The state of each accepted pair of a user name and a password.
+/// The state of each pair of a user name and a password.
 pub(super) struct LoginCache<T> {
     /// The logins by the digest of their credentials, with the time of their last use.
     logins: Mutex<HashMap<String, (Arc<T>, Instant)>>,
@@ -57,24 +57,38 @@ impl<T> LoginCache<T> {
         }
     }
 
+    /// Returns the state of these credentials, which concurrent callers share, and records that it was used.
+    pub(super) fn get_or_default(&self, digest: &str) -> Arc<T>
+    where
+        T: Default,
+    {
+        let mut logins = self.logins.lock();
+        let login = logins.get(digest).map(|(login, _)| Arc::clone(login)).unwrap_or_default();
+        insert(&mut logins, digest, &login);
+        login
+    }
+
     /// Adds a login, or records that it was used.
     pub(super) fn remember(&self, digest: &str, login: &Arc<T>) {
-        let mut logins = self.logins.lock();
-        let now = Instant::now();
-        if logins.insert(digest.to_owned(), (Arc::clone(login), now)).is_some() {
-            return;
-        }
-
-        logins.retain(|_, (_, last_used)| now - *last_used < IDLE_TIMEOUT);
-        let oldest = logins.iter().min_by_key(|(_, (_, last_used))| *last_used).map(|(digest, _)| digest.clone());
-        if let Some(oldest) = oldest
-            && logins.len() > MAX_LOGINS
-        {
-            logins.remove(&oldest);
-        }
+        insert(&mut self.logins.lock(), digest, login);
     }
 
     pub(super) fn forget(&self, digest: &str) {
         self.logins.lock().remove(digest);
+    }
+}
+
+fn insert<T>(logins: &mut HashMap<String, (Arc<T>, Instant)>, digest: &str, login: &Arc<T>) {
+    let now = Instant::now();
+    if logins.insert(digest.to_owned(), (Arc::clone(login), now)).is_some() {
+        return;
+    }
+
+    logins.retain(|_, (_, last_used)| now - *last_used < IDLE_TIMEOUT);
+    let oldest = logins.iter().min_by_key(|(_, (_, last_used))| *last_used).map(|(digest, _)| digest.clone());
+    if let Some(oldest) = oldest
+        && logins.len() > MAX_LOGINS
+    {
+        logins.remove(&oldest);
     }
 }

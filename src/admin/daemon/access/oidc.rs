@@ -16,7 +16,7 @@ use self::pending::PendingLogin;
 use self::provider::{Discovered, Provider};
 use super::cookies::Cookie;
 use super::credentials::SecretKey;
-use super::{GrantTable, Identity, OTHER_PROCESS, unauthorized};
+use super::{GrantTable, Identity, OTHER_PROCESS, UserOrigin, unauthorized};
 use crate::ApiResult;
 use crate::http::public_url::{Site, form_encode};
 use logbus_client::Secret;
@@ -185,7 +185,7 @@ impl Oidc {
             Some(Value::Array(groups)) => groups.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
             _ => Vec::new(),
         };
-        self.grants.identity(user_name(claims, self.config.user_claim.as_deref())?, &groups)
+        self.grants.identity(user_name(claims, self.config.user_claim.as_deref())?, UserOrigin::Provider, &groups)
     }
 }
 

@@ -1,11 +1,15 @@
 //! The authenticator of `logbus admin`, which combines the configured methods.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
+use super::login::{Login, Source, Via};
+use super::password_file::FileUser;
 use super::{Attempt, Authenticator, ClusterGrant, Credentials, GrantTable, Identity, KafkaLogin, Oidc, PasswordFile};
-use super::{LdapLogin, SignInMethod, unauthorized};
+use super::{LdapLogin, SignInMethod, UserOrigin, unauthorized};
+use super::{McpTokenFile, mcp_tokens};
 use crate::{ApiResult, Problem};
 use logbus_client::BoxFuture;
 use logbus_grants::{Grant, Role};
@@ -28,12 +32,14 @@ pub struct AccessPolicy {
     pub ldap: Option<LdapLogin>,
     /// Users of an OpenID Connect provider.
     pub oidc: Option<Oidc>,
+    /// The read-only tokens of assistants.
+    pub mcp_tokens: Option<McpTokenFile>,
     /// Whether `/metrics` needs no credentials.
     pub has_public_metrics: bool,
 }
 
 impl AccessPolicy {
-    async fn identify(&self, Attempt { credentials, path, .. }: Attempt<'_>) -> ApiResult<Identity> {
+    async fn identify(&self, Attempt { credentials, path, .. }: Attempt<'_>, via: Via) -> ApiResult<Identity> {
         // Without any method, an Authorization header can only be meant for a proxy in front of the daemon.
         match (credentials.filter(|_| !self.methods().is_empty()), &self.oidc) {
             (None, _) => {
@@ -55,7 +61,7 @@ impl AccessPolicy {
                 }
 
                 let earliest_failure = Instant::now() + FAILURE_DELAY;
-                let checked = self.check_password(user, password).await;
+                let checked = self.check_password(user, password, via).await;
                 if checked.is_err() {
                     sleep_until(earliest_failure).await;
                 }
@@ -66,26 +72,40 @@ impl AccessPolicy {
         }
     }
 
-    async fn check_password(&self, user: &str, password: &str) -> ApiResult<Identity> {
+    async fn check_password(&self, user: &str, password: &str, via: Via) -> ApiResult<Identity> {
         let has_other_method = self.kafka.is_some() || self.ldap.is_some();
         if let Some(file) = &self.password_file
             && (!has_other_method || file.has_user(user)?)
         {
-            let is_valid = file.verify(user, password).await?;
-            return if is_valid { self.grants.identity(user, &[]) } else { Err(wrong_password()) };
+            return self.file_identity(file.verify(user, password).await?.ok_or_else(wrong_password)?);
         }
         if let Some(ldap) = &self.ldap {
-            return self.check_ldap_password(ldap, user, password).await;
+            return self.check_ldap_name(ldap.verify(user, password, via, &self.grants, Instant::now()).await?);
         }
 
         let kafka = self.kafka.as_ref().ok_or_else(wrong_password)?;
         let kafka_user = kafka.verify(user, password).await?.ok_or_else(wrong_password)?;
-        Ok(Identity { kafka_user: Some(kafka_user), ..self.grants.identity(user, &[])? })
+        Ok(Identity { kafka_user: Some(kafka_user), ..self.grants.identity(user, UserOrigin::Named, &[])? })
     }
 
-    async fn check_ldap_password(&self, ldap: &LdapLogin, user: &str, password: &str) -> ApiResult<Identity> {
-        let identity = ldap.verify(user, password, &self.grants).await?.ok_or_else(wrong_password)?;
+    async fn check_login(&self, Login(source): &Login) -> ApiResult<Identity> {
+        match (source, &self.password_file, &self.ldap) {
+            (Source::PasswordFile(user), Some(file), _) if file.still_has(user)? => {
+                self.file_identity(Arc::clone(user))
+            }
+            (Source::Ldap(bind), _, Some(ldap)) => {
+                self.check_ldap_name(ldap.resume(bind, &self.grants, Instant::now()).await?)
+            }
+            _ => Err(login_ended()),
+        }
+    }
 
+    fn file_identity(&self, user: Arc<FileUser>) -> ApiResult<Identity> {
+        let identity = self.grants.identity(&user.name, UserOrigin::Named, &[])?;
+        Ok(Identity { login: Some(Login(Source::PasswordFile(user))), ..identity })
+    }
+
+    fn check_ldap_name(&self, identity: Identity) -> ApiResult<Identity> {
         // The directory also finds `ann` as `Ann`, which must not give it a name that the password file owns.
         if let (Some(file), Some(name)) = (&self.password_file, &identity.user)
             && file.has_user(name)?
@@ -125,13 +145,29 @@ fn invalid_input(user: &str, password: &str) -> Option<&'static str> {
     }
 }
 
-fn wrong_password() -> Problem {
+pub(super) fn login_ended() -> Problem {
+    unauthorized("the sign-in has ended, because the user's password or account has changed; sign in again")
+}
+
+pub(super) fn wrong_password() -> Problem {
     unauthorized("authentication failed: the user name or password is wrong")
 }
 
 impl Authenticator for AccessPolicy {
     fn authenticate<'a>(&'a self, attempt: Attempt<'a>) -> BoxFuture<'a, ApiResult<Identity>> {
-        Box::pin(self.identify(attempt))
+        Box::pin(self.identify(attempt, Via::Header))
+    }
+
+    fn sign_in<'a>(&'a self, attempt: Attempt<'a>) -> BoxFuture<'a, ApiResult<Identity>> {
+        Box::pin(self.identify(attempt, Via::Form))
+    }
+
+    fn resume<'a>(&'a self, login: &'a Login) -> BoxFuture<'a, ApiResult<Identity>> {
+        Box::pin(self.check_login(login))
+    }
+
+    fn check_mcp_token(&self, token: &str) -> ApiResult<Identity> {
+        mcp_tokens::check(self, token)
     }
 
     fn requires_credentials(&self) -> bool {

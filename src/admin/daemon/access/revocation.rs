@@ -10,7 +10,7 @@ use axum::response::Response;
 use futures_util::StreamExt as _;
 use tokio::time::sleep;
 
-use super::{Identity, identify, unauthorized};
+use super::{Identity, identify_again, unauthorized};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_model::TimestampMs;
 
@@ -34,8 +34,8 @@ impl Revocation {
             // Even a sleep of zero would let a waiting record go first.
             let Ok(left_ms @ 1..) = u64::try_from(left_ms) else { return unauthorized("the credentials have expired") };
             sleep(CHECK_INTERVAL.min(Duration::from_millis(left_ms))).await;
-            match identify(daemon, request).await {
-                Ok(now) if now.identity.has_same_access(identity) => {}
+            match identify_again(daemon, request, identity).await {
+                Ok(now) if now.has_same_access(identity) => {}
                 // Without its session, a caller may still be anonymous.
                 Ok(_) => return unauthorized("the access of this caller has changed"),
                 Err(problem) => return problem,

@@ -11,7 +11,7 @@ use ring::digest::{SHA256, digest};
 
 use super::cookies::Cookie;
 use super::credentials::random_token;
-use super::{Credentials, Identity};
+use super::{Credentials, Identity, Login};
 use crate::ApiResult;
 use crate::http::public_url::Site;
 use logbus_model::TimestampMs;
@@ -25,6 +25,8 @@ const MAX_SESSIONS_PER_USER: usize = 50;
 pub(super) enum Proof {
     /// Credentials that are checked on every request, so that a changed password ends the session.
     Credentials(Credentials),
+    /// An accepted password, whose account is checked on every request.
+    Login(Login),
     /// The user that an identity provider confirmed at sign-in.
     Verified(Identity),
 }

@@ -2,12 +2,14 @@
 
 use axum::extract::rejection::{JsonRejection, QueryRejection};
 use axum::extract::{DefaultBodyLimit, Query, State};
+use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 
 use super::audit::Audit;
+use super::login::Via;
 use super::oidc::Callback;
 use super::sessions::Proof;
 use super::{Credentials, EventKind, Identity, Oidc, Role, SignInMethod};
@@ -62,6 +64,12 @@ fn document(daemon: &Daemon, identity: Option<&Identity>, has_session: bool) -> 
 async fn describe(State(daemon): State<Daemon>, request: Parts) -> Response {
     match identify(&daemon, &request).await {
         Ok(caller) => document(&daemon, Some(&caller.identity), caller.has_session),
+        // Signing in cannot help this caller, so the console shows the reason instead of a form.
+        Err(problem)
+            if problem.status() == StatusCode::FORBIDDEN && daemon.sessions().find(&request.headers).is_none() =>
+        {
+            problem.into_response()
+        }
         Err(_) => document(&daemon, None, false),
     }
 }
@@ -92,12 +100,15 @@ async fn sign_in(
     if methods(&daemon).is_empty() {
         return Err(Problem::bad_request("this daemon accepts neither passwords nor tokens"));
     }
-    let identity = match authenticate(&daemon, &request, Some(&credentials)).await {
+    let identity = match authenticate(&daemon, &request, Some(&credentials), Via::Form).await {
         Ok(identity) => identity,
         Err(problem) => return Ok(reject(&daemon, &request.headers, problem)),
     };
+
+    let method = credentials.kind();
+    let proof = identity.login.clone().map_or(Proof::Credentials(credentials), Proof::Login);
     let response = document(&daemon, Some(&identity), true);
-    start_session(&daemon, &request, &identity, credentials.kind(), Proof::Credentials(credentials), response)
+    start_session(&daemon, &request, &identity, method, proof, response)
 }
 
 /// Starts a session in place of the request's own, if it has one.

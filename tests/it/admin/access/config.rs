@@ -27,12 +27,13 @@ fn refusal(home: &Path, args: &str) -> String {
 fn options_that_are_unsafe_or_contradictory_are_refused() {
     let (home, broker) = (tempfile::tempdir().unwrap(), HungBroker::start());
     fs::write(home.path().join("md5"), "ann:$apr1$abc$def\n").unwrap();
+    fs::write(home.path().join("users"), password_line("ann", "ann-secret")).unwrap();
     for name in ["ca.pem", "broker.pem"] {
         fs::copy(fixture(name), home.path().join(name)).unwrap();
     }
     for (args, expected) in [
-        ("--listen 0.0.0.0:0", "--anonymous-role viewer"),
-        ("--listen :0 --public-metrics", "would give other machines full access"),
+        ("--external-url https://ops.example", "--anonymous-role viewer"),
+        ("--external-url https://ops.example --public-metrics", "would have full access without authentication"),
         ("--listen 8082", "write the address as HOST:PORT"),
         ("-C a -C b", "--bootstrap-server cannot be used with several profiles"),
         ("--name a/b", "the cluster name `a/b` is invalid"),
@@ -43,6 +44,7 @@ fn options_that_are_unsafe_or_contradictory_are_refused() {
         ("--kafka-login", "its security.protocol is PLAINTEXT"),
         ("--kafka-login --anonymous-role viewer", "anonymous access would bypass the ACLs"),
         ("--password-file md5", "line 1 has no bcrypt hash; create one with `htpasswd -B`"),
+        ("--password-file users --default-role none", "no user can sign in"),
         ("--tls-certificate md5", "cannot use the TLS certificate md5"),
         ("--tls-certificate ca.pem --tls-key broker.pem", "the private key does not match the certificate"),
         ("--path-prefix /api", "the daemon has a route /api"),
@@ -90,6 +92,7 @@ fn mistakes_in_the_file_are_named_and_its_secrets_are_not() {
         (oidc("hunter2, scope: x"), "did you mean scopes?"),
         (oidc("hunter2").replace("http://", "ftp://"), "is not an https:// URL"),
         (oidc("[hunter2]"), "line 2"),
+        (oidc("hunter2"), "add `default: {role: viewer}`"),
         ("#".repeat(2 << 20), "exceeds the limit of 1 MiB"),
     ] {
         fs::write(home.path().join("admin.yaml"), &yaml).unwrap();

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
-use super::{CONSOLE, HungBroker, Reply, Setup};
+use super::{CONSOLE, HungBroker, Reply, Setup, basic};
 use crate::security::oauth::provider::{keys, private_key};
-use crate::support::harness::wait_until;
+use crate::support::harness::{command_result, logbus, wait_until};
 use logbus_credentials::oauth::{Assertion, Signing, base64_url};
 use logbus_model::{TimestampMs, base64_encode};
 
@@ -120,7 +120,6 @@ impl Provider {
             "external_url: https://ops.example/kafka
 access:
   oidc: {{issuer: '{}', client_id: logbus, client_secret: a/secret}}
-  default: {{role: none}}
   users: {{ann@example.org: {{read_records: true}}}}
   groups: {{sre: {{role: admin}}, support: {{role: operator}}}}",
             self.issuer
@@ -191,6 +190,31 @@ fn a_response_for_another_browser_client_or_login_starts_no_session() {
 }
 
 #[test]
+fn only_users_of_the_password_file_have_a_role_by_default_and_explain_agrees() {
+    let (provider, broker) = (Provider::start(), HungBroker::start());
+    let oidc = format!("oidc: {{issuer: '{}', client_id: logbus}}", provider.issuer);
+    for (default, status, exit_code) in [("", 403, 5), (", default: {role: viewer}", 404, 0)] {
+        let yaml = format!("access: {{{oidc}, password_file: users.htpasswd{default}}}");
+        let setup = Setup::start(&broker.bootstrap(), &yaml);
+        let explain = |user: &str| {
+            let mut command = logbus(["admin", "explain", "--user", user, "--config"]);
+            command_result(command.arg(setup.path("admin.yaml")).output().unwrap())
+        };
+        assert_eq!((setup.client(&basic("viewer")).get("/api/nothing").status, explain("viewer").code), (404, 0));
+
+        let token = provider.token(&json!({}), 400);
+        let reply = setup.client(&format!("Authorization: Bearer {token}\r\n")).get("/api/nothing");
+        let explained = explain("17");
+        assert_eq!((reply.status, explained.code), (status, exit_code));
+        if status == 403 {
+            let advice = "add `\"17\": {role: viewer}` to access.users";
+            assert!(reply.json()["message"].as_str().unwrap().contains(advice), "{}", reply.body);
+            assert!(explained.out.contains(advice), "{}", explained.out);
+        }
+    }
+}
+
+#[test]
 fn scripts_send_bearer_tokens_across_a_key_rotation_and_an_outage() {
     let (provider, broker) = (Provider::start(), HungBroker::start());
     let setup = provider.daemon(&broker);
@@ -220,7 +244,9 @@ fn an_address_in_a_thin_token_counts_only_if_user_info_verifies_it() {
     for (user_claim, if_unverified) in [("", json!("17")), (", user_claim: email", Value::Null)] {
         let yaml = format!(
             "external_url: https://ops.example/kafka
-access: {{oidc: {{issuer: '{}', client_id: logbus, client_secret: {{file: secret}}{user_claim}}}}}",
+access:
+  oidc: {{issuer: '{}', client_id: logbus, client_secret: {{file: secret}}{user_claim}}}
+  default: {{role: viewer}}",
             provider.issuer
         );
         let secret = tempfile::NamedTempFile::new().unwrap();

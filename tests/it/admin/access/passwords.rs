@@ -69,11 +69,32 @@ fn edits_of_the_password_file_apply_at_once() {
     fs::write(setup.path("users.htpasswd"), viewer + &password_line("admin", "new")).unwrap();
     assert_eq!(
         [status(&script), status(&setup.client(&basic_with("admin", "new"))), status(&browser)],
-        [401, 404, 404]
+        [401, 404, 401]
     );
 
+    let browser = setup.client(CONSOLE).sign_in("viewer", "viewer-secret");
     fs::write(setup.path("users.htpasswd"), password_line("admin", "new")).unwrap();
     assert_eq!(status(&browser), 401);
+}
+
+#[test]
+fn an_idle_session_stays_ended_when_its_user_is_added_again() {
+    let broker = HungBroker::start();
+    let setup = Setup::start(&broker.bootstrap(), ROLES);
+    let status = |client: &Client| client.get("/api/nothing").status;
+    let [removed, kept] =
+        ["viewer", "admin"].map(|user| setup.client(CONSOLE).sign_in(user, &format!("{user}-secret")));
+    let replace_file = |text: &str| {
+        fs::write(setup.path("new"), text).unwrap();
+        fs::rename(setup.path("new"), setup.path("users.htpasswd")).unwrap();
+    };
+
+    let original = fs::read_to_string(setup.path("users.htpasswd")).unwrap();
+    replace_file(&original.replace("viewer:", "#viewer:"));
+    assert!(wait_until(|| setup.daemon.log().contains("reloaded the password file")), "{}", setup.daemon.log());
+    replace_file(&original);
+
+    assert_eq!([status(&removed), status(&kept), status(&setup.client(&basic("viewer")))], [401, 404, 404]);
 }
 
 #[test]

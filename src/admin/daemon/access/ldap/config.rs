@@ -21,8 +21,8 @@ const TIMEOUTS: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Du
 
 /// The section `access.ldap` of the config file.
 pub struct LdapConfig {
-    /// `ldaps://HOST[:PORT]` or `ldap://HOST[:PORT]`.
-    pub url: String,
+    /// The servers of the directory, each as `ldaps://HOST[:PORT]` or `ldap://HOST[:PORT]`.
+    pub urls: Vec<String>,
     /// Whether an `ldap://` connection is upgraded to TLS.
     pub start_tls: bool,
     /// Whether passwords may be sent to another machine without TLS.
@@ -45,8 +45,14 @@ pub struct LdapConfig {
     pub group_filter: Option<String>,
     /// The number of levels of groups to read. 1 reads only direct memberships.
     pub group_depth: Option<u32>,
-    /// The maximum duration of a sign-in, from connecting to the last search.
+    /// The maximum duration of a connection to one server, from connecting to the last response.
     pub timeout: Option<Duration>,
+}
+
+/// One server of the directory.
+pub(super) struct Server {
+    pub(super) url: String,
+    pub(super) settings: LdapConnSettings,
 }
 
 /// How the entry of a user is found.
@@ -64,10 +70,18 @@ pub(super) struct GroupSearch {
 }
 
 impl LdapConfig {
+    /// Returns at least one server.
+    pub(super) fn servers(&self) -> Result<Vec<Server>, String> {
+        if self.urls.is_empty() {
+            return Err("access.ldap.url must name at least one server".to_owned());
+        }
+        self.urls.iter().map(|url| Ok(Server { url: url.clone(), settings: self.connection(url)? })).collect()
+    }
+
     /// Returns the transport settings. A connection that is meant to use TLS fails if it cannot.
-    pub(super) fn connection(&self) -> Result<LdapConnSettings, String> {
+    fn connection(&self, text: &str) -> Result<LdapConnSettings, String> {
         // The message does not quote the URL, which may have a password.
-        let url = parse_url(&self.url)
+        let url = parse_url(text)
             .ok_or("access.ldap.url must be ldaps://HOST[:PORT] or ldap://HOST[:PORT], without a user or a path")?;
         if url.is_ldaps && self.start_tls {
             return Err("access.ldap.start_tls needs an ldap:// URL; ldaps:// already uses TLS".to_owned());
@@ -92,7 +106,7 @@ impl LdapConfig {
                             (or allow_plaintext: true, to accept the risk)"
                     .to_owned());
             }
-            tracing::warn!("passwords are sent to {} unencrypted, because of access.ldap.allow_plaintext", self.url);
+            tracing::warn!("passwords are sent to {text} unencrypted, because of access.ldap.allow_plaintext");
         }
         Ok(LdapConnSettings::new())
     }
@@ -204,7 +218,7 @@ mod tests {
     /// Validates a config. This opens no connection.
     fn validate(change: impl FnOnce(&mut LdapConfig)) -> Result<(), String> {
         let mut config = LdapConfig {
-            url: "ldap://127.0.0.1".to_owned(),
+            urls: vec!["ldap://127.0.0.1".to_owned()],
             start_tls: false,
             allow_plaintext: false,
             ca_file: None,
@@ -231,12 +245,12 @@ mod tests {
     #[test]
     fn plaintext_needs_loopback_or_an_explicit_setting() {
         for url in ["ldap://localhost", "ldap://127.0.0.1:1389/", "ldap://[::1]:1389"] {
-            assert_eq!(validate(|config| config.url = url.to_owned()), Ok(()), "{url}");
+            assert_eq!(validate(|config| config.urls[0] = url.to_owned()), Ok(()), "{url}");
         }
-        assert_refused("unencrypted", |config| config.url = "ldap://localhost.invalid".to_owned());
+        assert_refused("unencrypted", |config| config.urls.push("ldap://localhost.invalid".to_owned()));
 
         let allowed = validate(|config| {
-            config.url = "ldap://directory.invalid".to_owned();
+            config.urls[0] = "ldap://directory.invalid".to_owned();
             config.allow_plaintext = true;
         });
         assert_eq!(allowed, Ok(()));
@@ -247,10 +261,11 @@ mod tests {
         for url in
             ["localhost", "https://localhost", "ldaps://a:hunter2@localhost", "ldaps://a/dc=b", "ldaps://a:99999"]
         {
-            assert_refused("url must be", |config| config.url = url.to_owned());
+            assert_refused("url must be", |config| config.urls.push(url.to_owned()));
         }
+        assert_refused("at least one server", |config| config.urls.clear());
         assert_refused("start_tls needs", |config| {
-            config.url = "ldaps://localhost".to_owned();
+            config.urls[0] = "ldaps://localhost".to_owned();
             config.start_tls = true;
         });
         assert_refused("cannot be combined", |config| {

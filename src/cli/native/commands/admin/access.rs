@@ -14,7 +14,10 @@ pub(super) struct AccessArgs {
     /// Authenticate users with their own Kafka user name and password, so that ACLs also apply
     #[arg(long, help_heading = "Access")]
     kafka_login: bool,
-    /// Role of authenticated users that the config file does not list [default: viewer]
+    /// Accept the read-only tokens in this file at /mcp; see `logbus admin create-mcp-token`
+    #[arg(long, value_name = "FILE", help_heading = "Access")]
+    mcp_token_file: Option<PathBuf>,
+    /// Role of authenticated users that the config file does not list [default: viewer; none for OIDC and LDAP]
     #[arg(long, value_name = "ROLE", help_heading = "Access")]
     default_role: Option<RoleName>,
     /// Let those users read records
@@ -36,6 +39,7 @@ impl AccessArgs {
     pub(super) fn apply_to(self, file: AccessSection) -> AccessSection {
         AccessSection {
             password_file: self.password_file.or(file.password_file),
+            mcp_token_file: self.mcp_token_file.or(file.mcp_token_file),
             kafka: file.kafka.or(self.kafka_login.then(KafkaSection::default)),
             default: Entry::with_options(file.default, self.default_role, self.default_read_records),
             anonymous: Entry::with_options(file.anonymous, self.anonymous_role, self.anonymous_read_records),

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_admin::access::ClusterGrant;
-use logbus_config_file::file::Config;
+use logbus_admin::access::{ClusterGrant, GrantTable, PasswordFile, UserOrigin};
+use logbus_config_file::file::{AccessSection, Config};
 use logbus_config_file::grants;
 use logbus_grants::{Privilege, Resource, Role};
 use logbus_model::visible_line;
@@ -21,7 +21,9 @@ Examples:
   logbus admin explain --config admin.yaml --user bob --member-of sre --to operate
 
 Evaluates the grants in the file, and contacts no cluster. A profile's restrictions and
-Kafka's ACLs can still deny what a grant allows.")]
+Kafka's ACLs can still deny what a grant allows. With OIDC or LDAP, a user counts as one of
+theirs unless the password file has the name. With OIDC and Kafka credentials, pass
+--member-of for a user of OIDC.")]
 pub(crate) struct Args {
     /// YAML file of the daemon
     #[arg(long, value_name = "FILE")]
@@ -86,6 +88,9 @@ struct Explanation {
     allowed: bool,
     /// The verdict of each grant that the user has.
     grants: Vec<Verdict>,
+    /// The change that gives a role to a user who has none.
+    #[serde(skip)]
+    advice: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -114,8 +119,10 @@ impl Args {
                 "put access.password_file, oidc, ldap or kafka into the file; without one, everyone may do everything",
             ));
         }
+
+        let origin = self.origin(&file.access, &table)?;
         let mut verdicts = Vec::new();
-        for (key, grants) in table.entries_of(self.user.as_deref(), &self.member_of) {
+        for (key, grants) in table.entries_of(self.user.as_deref(), origin, &self.member_of) {
             for (index, grant) in grants.iter().enumerate() {
                 let key = if grants.len() > 1 { format!("access.{key}[{index}]") } else { format!("access.{key}") };
                 let result = evaluate(grant, cluster, privilege, resource);
@@ -128,6 +135,7 @@ impl Args {
             resource: resource.to_string(),
             cluster: cluster.to_owned(),
             allowed: verdicts.iter().any(|verdict| verdict.allowed),
+            advice: self.user.as_deref().filter(|_| verdicts.is_empty()).map(|user| origin.how_to_grant(user)),
             grants: verdicts,
         };
         let who = self.user.as_ref().map_or("an anonymous caller".to_owned(), |user| format!("user {user}"));
@@ -150,6 +158,31 @@ impl Args {
             |_, _| rows(&explanation),
         )?;
         Ok(if explanation.allowed { Exit::Done } else { Exit::ConditionFails })
+    }
+
+    /// Returns where the user's account is, which decides whether the built-in default role applies.
+    fn origin(&self, access: &AccessSection, table: &GrantTable) -> Result<UserOrigin, CliError> {
+        if access.oidc.is_none() && access.ldap.is_none() {
+            return Ok(UserOrigin::Named);
+        }
+        // Only a provider reports groups.
+        if !self.member_of.is_empty() {
+            return Ok(UserOrigin::Provider);
+        }
+        if access.kafka.is_some() {
+            return Ok(UserOrigin::Named);
+        }
+
+        // Often only the daemon may read the password file, so it is read only if the result depends on it.
+        let has_built_in_role = table.is_default_built_in && !table.default.is_empty();
+        if let (Some(path), Some(user)) = (&access.password_file, &self.user)
+            && has_built_in_role
+            && !table.users.contains_key(user)
+            && PasswordFile::open(path).map_err(CliError::failed)?.has_user(user) == Ok(true)
+        {
+            return Ok(UserOrigin::Named);
+        }
+        Ok(UserOrigin::Provider)
     }
 
     fn cluster<'a>(&'a self, names: &[&'a str]) -> Result<&'a str, CliError> {
@@ -237,6 +270,7 @@ fn text(explanation: &Explanation, decision: &str) -> String {
     if explanation.grants.is_empty() {
         lines.push("  no entry of `access` applies, so this caller is not let in".to_owned());
     }
+    lines.extend(explanation.advice.iter().map(|advice| format!("  to grant a role, {advice}")));
     lines.iter().map(|line| format!("{}\n", visible_line(line))).collect()
 }
 
