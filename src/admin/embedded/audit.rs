@@ -61,6 +61,7 @@ impl BrokerAudit {
             Outcome::Replayed => return,
             Outcome::Done | Outcome::Started => ErrorCode::None,
             Outcome::Denied => denied,
+            Outcome::Unknown if matches!(event.status, Some(500..=503)) => ErrorCode::UnknownServerError,
             Outcome::Unknown => ErrorCode::RequestTimedOut,
             Outcome::Failed if event.status.is_some_and(|status| status < 500) => ErrorCode::InvalidRequest,
             Outcome::Failed => ErrorCode::UnknownServerError,

@@ -36,6 +36,8 @@ pub struct MockState {
     pub rebalances: usize,
     /// Whether to close connections without a response.
     pub is_down: bool,
+    /// Whether to apply changes, and then close the connection without a response.
+    pub loses_responses: bool,
     /// Whether no connector has a status yet.
     pub omits_statuses: bool,
     is_stopped: bool,
@@ -156,6 +158,9 @@ fn serve(mut stream: &TcpStream, state: &Mutex<MockState>) -> Option<()> {
     } else {
         state.respond(line, &serde_json::from_slice(&body).unwrap_or_default())
     };
+    if state.loses_responses && is_change(line) {
+        return None;
+    }
     let body = body.to_string();
     write!(stream, "HTTP/1.1 {status} Mock\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}", body.len()).ok()
 }

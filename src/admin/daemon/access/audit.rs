@@ -169,7 +169,8 @@ impl Audit {
         }
         self.event.status = Some(response.status().as_u16());
         let reported = response.extensions().get::<Outcome>().copied();
-        self.event.outcome = match reported.unwrap_or_else(|| Outcome::of_status(response.status())) {
+        let of_status = if self.event.kind == EventKind::Change { Outcome::of_change } else { Outcome::of_status };
+        self.event.outcome = match reported.unwrap_or_else(|| of_status(response.status())) {
             _ if response.headers().contains_key(REPLAYED) => Outcome::Replayed,
             Outcome::Done if response.body().size_hint().exact().is_none() => Outcome::Started,
             outcome => outcome,

@@ -62,6 +62,6 @@ pub(crate) struct RunResponse {
     pub(super) lines: Vec<String>,
     /// Whether a part of the action failed, or the cluster has not confirmed it. The lines then include the errors.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(super) has_errors: bool,
+    pub(crate) has_errors: bool,
     pub(super) undo: Option<Request>,
 }

@@ -136,7 +136,7 @@ fn describe_change(path: &TopicPath, outcomes: &[ApiResult<Receipt>]) -> String 
 /// Returns the outcome for the audit log. The status of a response with several results does not show it.
 fn audit_outcome(outcomes: &[ApiResult<Receipt>]) -> Extension<Outcome> {
     let of_record = |result: &ApiResult<Receipt>| {
-        result.as_ref().map_or_else(|problem| Outcome::of_status(problem.status()), |_| Outcome::Done)
+        result.as_ref().map_or_else(|problem| Outcome::of_change(problem.status()), |_| Outcome::Done)
     };
     let occurs = |outcome: &Outcome| outcomes.iter().any(|result| of_record(result) == *outcome);
     Extension([Outcome::Done, Outcome::Unknown, Outcome::Denied].into_iter().find(occurs).unwrap_or(Outcome::Failed))

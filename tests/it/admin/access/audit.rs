@@ -118,3 +118,24 @@ fn a_brokers_audit_file_has_the_changes_to_subjects_and_connectors() {
     assert_eq!(done("CONNECTOR", "sink")[0]["api"], json!(null));
     assert_eq!(done("SUBJECT", "a/b")[1]["changes"]["change"], "DELETE /subjects/a%2Fb");
 }
+
+#[test]
+fn a_connector_change_without_a_response_is_audited_as_unknown() {
+    let (broker, connect) = (Broker::start(), MockConnect::start());
+    connect.add_sink("sink", &[]);
+    connect.state().loses_responses = true;
+    let setup = Setup::with(&format!(
+        "clusters: [{{name: prod, bootstrap_servers: '{}', connect_url: '{}'}}]\n{ROLES}",
+        broker.bootstrap(),
+        connect.url()
+    ));
+    let admin = setup.client(&basic("admin"));
+
+    let action = json!({"type": "connector", "name": "sink", "operation": "delete"});
+    let token = admin.post("/api/clusters/prod/actions/preview", &action).json()["token"].take();
+    let reply = admin.post("/api/clusters/prod/actions/run", &json!({"token": token, "confirmation": "sink"}));
+
+    assert!(reply.body.contains("may have been applied"), "{}", reply.body);
+    assert!(connect.state().connectors.is_empty());
+    setup.audited(&json!({"request_id": reply.header("x-request-id"), "outcome": "unknown"}));
+}

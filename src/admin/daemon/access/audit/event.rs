@@ -37,12 +37,17 @@ pub enum Outcome {
     Denied,
     /// The request failed for another reason.
     Failed,
-    /// The request timed out or was interrupted, so the change may have been made.
+    /// The request timed out, was interrupted or failed on a server, so the change may have been made.
     Unknown,
 }
 
 impl Outcome {
-    pub(crate) fn of_status(status: StatusCode) -> Outcome {
+    /// Returns the outcome of a change. A server error can come after Kafka, Connect or a registry has applied it.
+    pub(crate) fn of_change(status: StatusCode) -> Outcome {
+        if status.is_server_error() { Outcome::Unknown } else { Outcome::of_status(status) }
+    }
+
+    pub(super) fn of_status(status: StatusCode) -> Outcome {
         match status {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Outcome::Denied,
             StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown,

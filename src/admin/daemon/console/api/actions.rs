@@ -12,8 +12,8 @@ use axum::{Extension, Json, Router};
 use serde::{Deserialize, Serialize};
 
 use self::tokens::{Owner, Pending, Tokens};
-use crate::access::ClientChange;
 use crate::access::audit::AuditNote;
+use crate::access::{ClientChange, Outcome};
 use crate::actions::request::Request;
 use crate::actions::runner::RunResponse;
 use crate::actions::{ActionContext, Column, Table, input, limits, render};
@@ -132,7 +132,10 @@ async fn serve_run(
     let mut description = "Run an action without a valid preview".to_owned();
     let mut change = None;
     let outcome = async { run(&tokens, caller?.0, body?.0, &mut description, &mut change).await }.await;
-    (Extension(AuditNote::Change(description)), change.map(Extension), outcome.map(Json)).into_response()
+
+    // The status is also 200 if the change is incomplete or unconfirmed.
+    let unknown = outcome.as_ref().is_ok_and(|response| response.has_errors).then_some(Extension(Outcome::Unknown));
+    (Extension(AuditNote::Change(description)), change.map(Extension), unknown, outcome.map(Json)).into_response()
 }
 
 /// Runs the plan of a token. Sets `description` as soon as the action is known, so that refusals are audited with it.
