@@ -27,6 +27,7 @@ enum Handling {
 /// Handling by command prefix. The longest matching prefix wins.
 const HANDLING: &[(&str, Handling)] = &[
     ("logbus admin ", Handling::ExtraArgs("--listen 127.0.0.1:@P --data-dir ./history")),
+    ("logbus admin create-mcp-token", Handling::ExitCodes(&[0])),
     ("logbus admin explain", Handling::ExitCodes(&[0, 5])),
     ("logbus admin --listen", Handling::ExtraArgs("--data-dir ./history")),
     ("logbus bench null-broker", Handling::LongRunning),

@@ -3,9 +3,11 @@
 import argparse
 import json
 import os
+import re
 import subprocess
 import tempfile
 import threading
+import urllib.error
 import urllib.request
 from collections.abc import Mapping
 from contextlib import ExitStack
@@ -21,6 +23,7 @@ HIDDEN = "payroll"
 MASKED = "4111-secret"
 PASSWORD = "team-secret"
 PASSWORD_HASH = "$2b$04$QyHdEMPsinc3FtW8UjrcieIMbtzrMMiAl0Sa.GD60U4zTNCTjFHsW"
+MANUAL = Path(__file__).parents[3] / "docs/admin/mcp.md"
 VERSIONS = {"auto": "2026-07-28", "legacy": "2025-11-25"}
 
 # Each call, with a text that its result must contain.
@@ -106,6 +109,7 @@ def populate(logbus: str, bootstrap: str, registry: str) -> None:
 
 
 def check(title: str, server: Mapping[str, Any], mode: str, is_limited: bool = False) -> None:
+    is_token = "headers" in server
     calls = [call for call, _ in CALLS]
     session = run_session(server, calls, mode)
     assert session["version"] == VERSIONS[mode], session["version"]
@@ -113,7 +117,7 @@ def check(title: str, server: Mapping[str, Any], mode: str, is_limited: bool = F
 
     for (call, expected), result in zip(CALLS, session["results"], strict=True):
         text = result["text"]
-        is_denied = is_limited and call[0] in WHOLE_CLUSTER
+        is_denied = (is_limited and call[0] in WHOLE_CLUSTER) or (is_token and call[0] == "preview_change")
         assert result["is_error"] == is_denied, f"{title}: {call}: {text}"
         assert is_denied or expected in text, f"{title}: {call} lacks {expected}: {text}"
         assert MASKED not in text, f"{title}: {call} has a masked value: {text}"
@@ -126,6 +130,38 @@ def check(title: str, server: Mapping[str, Any], mode: str, is_limited: bool = F
     largest = max(len(result["text"].encode()) for result in session["results"])
     slowest = max(result["seconds"] for result in session["results"])
     print(f"{title}, {session['version']}: {len(session['tools'])} tools, at most {largest} bytes and {slowest:.1f} s")
+
+
+def server_with_token(logbus: str, token_file: Path, user: str, url: str) -> dict[str, Any]:
+    """Creates a token, and returns the assistant's config from the manual with that token."""
+    command = [logbus, "admin", "create-mcp-token", user, "--mcp-token-file", str(token_file)]
+    token = subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
+
+    (example,) = re.findall(r'^\{"mcpServers".*Bearer TOKEN.*$', MANUAL.read_text(), re.MULTILINE)
+    config = json.loads(example.replace("https://HOST:8082", url).replace("TOKEN", token))
+    server: dict[str, Any] = config["mcpServers"]["kafka"]
+    return server
+
+
+def ping_status(server: Mapping[str, Any]) -> int:
+    body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "ping"}).encode()
+    request = urllib.request.Request(server["url"], body, {"Content-Type": "application/json", **server["headers"]})
+    try:
+        with urllib.request.urlopen(request) as response:
+            return int(response.status)
+    except urllib.error.HTTPError as error:
+        return error.code
+
+
+def check_tokens(logbus: str, token_file: Path, url: str) -> None:
+    admin, team = (server_with_token(logbus, token_file, user, url) for user in ("admin", "team"))
+    for mode in VERSIONS:
+        check("HTTP with a token", admin, mode)
+    check("HTTP with the token of a limited user", team, "auto", is_limited=True)
+
+    lines = token_file.read_text().splitlines(keepends=True)
+    token_file.write_text("".join(line for line in lines if not line.endswith(" admin\n")))
+    assert (ping_status(admin), ping_status(team)) == (401, 200), "only the token whose line was deleted is revoked"
 
 
 def write_daemon_config(home: Path, bootstrap: str, properties: Path) -> Path:
@@ -165,7 +201,16 @@ def main() -> None:
             f"logbus.mask.fields=card\nschema.registry.url={registry}\nlogbus.connect.url={connect_url}\n"
         )
         config = write_daemon_config(home, bootstrap, properties)
-        daemon = Daemon(Path(logbus), ["--config", str(config), "--mcp-records"], home, processes)
+        token_file = home / "mcp-tokens"
+        token_file.touch()
+        options = ["--config", str(config), "--mcp-records", "--mcp-token-file", str(token_file)]
+        daemon = Daemon(Path(logbus), options, home, processes)
+
+        # With credentials and no access setting, a daemon serves only the user who started it.
+        private = home / "private.properties"
+        private.write_text(f"{properties.read_text()}logbus.connect.username=ann\nlogbus.connect.password=unused\n")
+        options = ["-b", bootstrap, "--command-config", str(private), "--mcp-records"]
+        own_daemon = Daemon(Path(logbus), options, home, processes)
 
         def state() -> list[str]:
             return [run(logbus, bootstrap, words) for words in ("export", "groups describe orders-reader")]
@@ -177,6 +222,8 @@ def main() -> None:
             check("stdio", stdio, mode)
             check("HTTP", http | {"user": "admin"}, mode)
         check("HTTP as a limited user", http | {"user": "team"}, "auto", is_limited=True)
+        check_tokens(logbus, token_file, daemon.url)
+        check("HTTP as the user who started the daemon", {"url": f"{own_daemon.url}/mcp"}, "auto")
         assert state() == before, "the cluster has changed"
     print("passed")
 

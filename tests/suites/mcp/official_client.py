@@ -14,7 +14,8 @@ from mcp.client.streamable_http import streamable_http_client
 
 def server(plan: dict[str, Any]) -> Any:
     if "url" in plan:
-        http = httpx2.AsyncClient(auth=(plan["user"], plan["password"]), timeout=60, trust_env=False)
+        auth = (plan["user"], plan["password"]) if "user" in plan else None
+        http = httpx2.AsyncClient(auth=auth, headers=plan.get("headers"), timeout=60, trust_env=False)
         return streamable_http_client(plan["url"], http_client=http)
     return StdioServerParameters(command=plan["command"][0], args=plan["command"][1:], env=dict(os.environ))
 

@@ -16,7 +16,10 @@ Call = tuple[str, Mapping[str, Any]]
 
 
 def run_session(server: Mapping[str, Any], calls: Sequence[Call], mode: str = "auto") -> dict[str, Any]:
-    """`server` has a `command`, or a `url`, a `user` and a `password`. The mode `legacy` starts with `initialize`."""
+    """`server` has a `command`, or a `url` with optional `headers`, or `user` and `password`.
+
+    The mode `legacy` starts with `initialize`.
+    """
     plan = json.dumps({**server, "mode": mode, "calls": calls})
     done = subprocess.run([PYTHON, "-P", CLIENT], input=plan, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

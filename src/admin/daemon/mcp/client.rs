@@ -16,6 +16,7 @@ use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
 use crate::ConnectionInfo;
+use crate::access::ToolRequest;
 use crate::rest::evidence::PARTIAL;
 
 /// Time limit of a tool call. It is below that of an HTTP request, and of common MCP clients.
@@ -106,6 +107,7 @@ impl Client {
         let request = Request::builder().method(method).uri(path).header(CONTENT_TYPE, "application/json").body(body);
         let mut request = request.map_err(|error| format!("invalid argument: {error}"))?;
         request.headers_mut().extend(self.headers.clone());
+        request.extensions_mut().insert(ToolRequest);
         if let Some(connection) = &self.connection {
             request.extensions_mut().insert(connection.clone());
         }

@@ -8,7 +8,7 @@ use crate::security::secured_node::{ADMIN, ALICE, SecuredNode};
 use crate::support::harness::wait_until;
 use crate::support::mock_connect::MockConnect;
 
-fn cluster(name: &str, bootstrap: &str) -> String {
+pub(super) fn cluster(name: &str, bootstrap: &str) -> String {
     format!(
         "  - name: {name}
     bootstrap_servers: {bootstrap}

@@ -1,11 +1,15 @@
 //! The MCP server: its protocol, bad input, a caller's grants, and that it changes nothing.
 
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 
 use serde_json::{Value, json};
 
 use super::{Client, HungBroker, ROLES, Setup, basic};
+use crate::security::secured_node::SecuredNode;
 use crate::support::harness::{Broker, logbus, run_with_stdin, wait_until};
 
 const VERSION: &str = "2026-07-28";
@@ -163,4 +167,103 @@ access: {{password_file: users.htpasswd, users: {{reader: {{role: admin, topics:
     let local = over_stdio(&bootstrap, &[tool_request(1, "preview_change", &deletion).to_string()]);
     assert!(local[0].to_string().contains("logbus topics delete orders"), "{}", local[0]);
     assert!(run("topics list", "").contains("orders"));
+}
+
+/// Adds a token to a file, and returns it.
+fn create_token(file: &Path, user: &str) -> String {
+    let result = run_with_stdin(logbus(["admin", "create-mcp-token", user, "--mcp-token-file"]).arg(file), "");
+    assert_eq!(result.code, 0, "{}", result.err);
+    result.out.trim_end().to_owned()
+}
+
+fn bearer(token: &str) -> String {
+    format!("Authorization: Bearer {token}\r\n")
+}
+
+fn list_tools(client: &Client) -> super::Reply {
+    client.with(&headers("tools/list", "-")).post("/mcp", &request(1, "tools/list", json!({})))
+}
+
+#[test]
+fn a_token_only_reads_through_mcp_until_it_is_revoked() {
+    let broker = Broker::start();
+    let bootstrap = broker.bootstrap();
+    for words in ["topics create orders payroll", "produce orders"] {
+        assert_eq!(run_with_stdin(logbus(words.split(' ')).args(["-b", &bootstrap]), "first-order").code, 0);
+    }
+
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("tokens");
+    let token = create_token(&file, "reader");
+    let stored = fs::read_to_string(&file).unwrap();
+    assert!(!stored.contains(&token));
+    assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+
+    let setup = Setup::start(
+        &bootstrap,
+        &format!(
+            "mcp_records: true
+access:
+  password_file: users.htpasswd
+  mcp_token_file: '{}'
+  users: {{reader: {{role: admin, topics: orders, read_records: true}}, admin: {{role: admin}}}}",
+            file.display()
+        ),
+    );
+    let assistant = setup.client(&bearer(&token));
+    let topics = || call(&assistant, "list_topics", &json!({})).unwrap_or_default();
+    assert!(wait_until(|| topics().contains("orders")));
+    assert!(!topics().contains("payroll"));
+
+    let orders = json!({"topic": "orders"});
+    assert!(call(&assistant, "read_records", &orders).unwrap().contains("first-order"));
+    let name = format!("reader (MCP token {})", &stored["sha256:".len()..][..8]);
+    setup.audited(&json!({"user": name, "request": "GET /api/clusters/prod/topics/orders/records"}));
+
+    let deletion = json!({"action": "delete_topic", "fields": orders});
+    assert!(call(&assistant, "preview_change", &deletion).unwrap_err().contains("has the viewer role"));
+    for (method, path) in [
+        ("GET", "/v3/clusters/prod/topics"),
+        ("DELETE", "/v3/clusters/prod/topics/orders"),
+        ("GET", "/api/clusters/prod/topics"),
+        ("GET", "/subjects"),
+        ("GET", "/metrics"),
+    ] {
+        let reply = assistant.send(method, path, "");
+        assert!(reply.status == 401 && reply.body.contains("only for /mcp"), "{path}: {}", reply.body);
+    }
+    assert_eq!(setup.client("").post("/api/session", &json!({"token": token})).status, 401);
+
+    // These tokens are created while the daemon runs.
+    let without_records = setup.client(&bearer(&create_token(&file, "admin")));
+    assert!(call(&without_records, "read_records", &orders).unwrap_err().contains("not allowed to read records"));
+    for (user, reason) in [("viewer", "has no role"), ("stranger", "not in the password file")] {
+        let reply = list_tools(&setup.client(&bearer(&create_token(&file, user))));
+        assert!(reply.status == 403 && reply.body.contains(reason), "{}", reply.body);
+    }
+
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace(&stored, "")).unwrap();
+    assert_eq!([&assistant, &without_records].map(|client| list_tools(client).status), [401, 200]);
+    fs::remove_file(&file).unwrap();
+    assert_eq!(list_tools(&without_records).status, 503);
+    assert!(!setup.audit_text().contains(&token));
+}
+
+#[test]
+fn a_token_cannot_bypass_the_acls_of_a_kafka_user() {
+    let node = SecuredNode::start(&[], &[]);
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("tokens");
+    let [of_kafka_user, of_file_user] = ["alice", "viewer"].map(|user| bearer(&create_token(&file, user)));
+
+    let setup = Setup::with(&format!(
+        "clusters:\n{}mcp: true
+access: {{kafka: {{}}, password_file: users.htpasswd, mcp_token_file: '{}', default: {{role: admin}}}}",
+        super::kafka::cluster("prod", &format!("127.0.0.1:{}", node.sasl)),
+        file.display()
+    ));
+
+    let denied = list_tools(&setup.client(&of_kafka_user));
+    assert!(denied.status == 403 && denied.body.contains("ACLs of user alice"), "{}", denied.body);
+    assert_eq!(list_tools(&setup.client(&of_file_user)).status, 200);
 }

@@ -24,6 +24,12 @@ const fn row(
 pub(crate) const TABLE: &[Row] = &[
     row("admin", "", false, &[("--config /nowhere/admin.yaml", "cannot read /nowhere/admin.yaml: ")]),
     row("admin explain", "--config a.yaml", false, &[("--config /nowhere/a.yaml", "cannot read /nowhere/a.yaml: ")]),
+    row(
+        "admin create-mcp-token",
+        "ann --mcp-token-file /nowhere/tokens",
+        false,
+        &[("ann --mcp-token-file /nowhere/tokens", "cannot add a token to /nowhere/tokens: ")],
+    ),
     row("mcp", "", false, &[("-b 127.0.0.1:1 --command-config /nowhere/c", "cannot read /nowhere/c: ")]),
     row(
         "broker",

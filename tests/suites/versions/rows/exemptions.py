@@ -12,6 +12,7 @@ BY_REASON = {
         broker, bench null-broker, cluster kill, cluster pause, cluster resume, cluster start, cluster status,
         cluster stop, demo, kafka-server-start, kafka-server-stop""",
     "works on local files": """
+        admin create-mcp-token,
         admin explain, backup list, backup prune, backup verify, bench floor, cluster history, completions,
         kafka-metadata, kafka-metadata-shell, kafka-storage, links install, links list, links remove, man,
         metadata shell, profiles create, profiles delete, profiles import, profiles list, profiles set,

@@ -83,7 +83,7 @@ export function signInView({ methods }, providerError) {
  */
 export function deniedView({ message, hint }) {
   const paragraph = (/** @type {string} */ text) => {
-    const parts = capitalized(text).split("`");
+    const parts = capitalized(text.replace(/\.?$/, ".")).split("`");
     return h(
       "p",
       null,
