@@ -74,21 +74,25 @@ pub fn when_dynamic(scope: Scope, name: &str, value: &str) -> Option<Warning> {
 /// Returns whether a broker config names a custom Java class that the node would run without. Classes of tiered storage
 /// do not count, because they matter only if a topic uses it.
 pub fn names_plug_in(name: &str, value: &str) -> bool {
-    let Some(warning @ Warning::Ignored { .. }) = of_broker(name, value) else { return false };
     let is_class = name.ends_with(".class") || name.ends_with(".class.name");
-    warning.weakens_security() || (is_class && is_class_outside(value, "org.apache.kafka."))
+    match of_broker(name, value) {
+        Some(Warning::Safeguard { .. }) => true,
+        Some(Warning::Ignored { .. }) => is_class && is_class_outside(value, "org.apache.kafka."),
+        _ => false,
+    }
 }
 
 impl Warning {
     /// Returns whether the setting names a Java class without which clients may do more than the operator intends.
-    pub fn weakens_security(&self) -> bool {
-        matches!(self, Warning::Ignored { doc, .. } if java_classes::is_for_safeguard(doc))
+    /// A node refuses it, in its file and as a dynamic config.
+    pub const fn weakens_security(&self) -> bool {
+        matches!(self, Warning::Safeguard { .. })
     }
 
     /// Returns whether nothing stops working without the setting, as with a thread count. Check [`names_plug_in`] first.
     pub fn is_trivial(&self) -> bool {
         match self {
-            Warning::Unknown { .. } | Warning::Awaits { .. } => false,
+            Warning::Unknown { .. } | Warning::Awaits { .. } | Warning::Safeguard { .. } => false,
             Warning::Removed(name) => !REMOVED_WITH_CONSEQUENCE.contains(&name.trim_start_matches("log.")),
             Warning::Ignored { name, doc } => {
                 // A setting whose loss has a consequence gets its own reason in place of its description.
@@ -103,11 +107,12 @@ impl Warning {
 fn of_broker(name: &str, value: &str) -> Option<Warning> {
     let base = base_name(name);
     let Some(setting) = table::find(Scope::Broker, base) else { return without_row(name, base) };
-    let is_custom_safeguard =
-        SAFEGUARDS.contains(&base) && is_class_outside(value, "org.apache.kafka.common.security.");
-    let is_custom_reporter = matches!(base, "metric.reporters" | "kafka.metrics.reporters")
-        && value.split(',').any(|class| is_class_outside(class, "org.apache.kafka."));
-    if is_custom_safeguard || is_custom_reporter {
+
+    let has_class_outside = |package| value.split(',').any(|class| is_class_outside(class, package));
+    if SAFEGUARDS.contains(&base) && has_class_outside("org.apache.kafka.common.security.") {
+        return Some(Warning::Safeguard { name: name.to_owned(), advice: java_classes::advice(base, value) });
+    }
+    if matches!(base, "metric.reporters" | "kafka.metrics.reporters") && has_class_outside("org.apache.kafka.") {
         return Some(ignored(name, java_classes::advice(base, value)));
     }
     if name == "replica.selector.class" && !["", RACK_AWARE_SELECTOR].contains(&value.trim()) {
@@ -195,6 +200,8 @@ mod tests {
                 assert!(in_file(name, "a.Mine").unwrap().weakens_security() && names_plug_in(name, "a.Mine"), "{name}");
             }
         }
+        let providers = "org.apache.kafka.common.security.Own,a.Mine";
+        assert!(in_file("security.providers", providers).unwrap().weakens_security());
         assert!(!in_file("metric.reporters", "a.Mine").unwrap().weakens_security());
         assert!(!names_plug_in("remote.log.storage.manager.class.name", "a.Mine"));
     }

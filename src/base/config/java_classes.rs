@@ -1,6 +1,6 @@
 //! What to do in place of a Java class that a config names. Refusals and warnings both take their advice from here.
 
-/// The settings for Java classes that restrict clients. Released versions start with them, so they cannot be errors.
+/// The settings for Java classes that restrict clients. A node accepts only Kafka's own classes for them.
 pub(crate) const SAFEGUARDS: [&str; 7] = [
     "principal.builder.class",
     "create.topic.policy.class.name",
@@ -119,48 +119,41 @@ const TABLE: &[Replacements] = &[
         setting: "principal.builder.class",
         known: &[(
             "oauthkafkaprincipalbuilder",
-            "the class needs a JVM, so a token's principal is the claim in sasl.oauthbearer.sub.claim.name, without \
-             groups. Review the ACLs, especially those that deny, and remove the setting",
+            "a token's principal is the claim in sasl.oauthbearer.sub.claim.name, without groups. Review the ACLs, \
+             especially those that deny, and remove the setting",
         )],
-        other: "the class needs a JVM, so ACLs and quotas match the SASL user or the certificate's name, which \
-                ssl.principal.mapping.rules can rewrite. Review the ACLs, especially those that deny, and remove the \
-                setting",
+        other: "ACLs and quotas match the SASL user or the certificate's name, which ssl.principal.mapping.rules can \
+                rewrite. Review the ACLs, especially those that deny, and remove the setting",
     },
     Replacements {
         setting: "create.topic.policy.class.name",
         known: &[],
-        other: "the class needs a JVM, so topics are created without this policy. Restrict Create with ACLs, and \
-                remove the setting",
+        other: "only ACLs restrict new topics. Restrict Create with ACLs, and remove the setting",
     },
     Replacements {
         setting: "alter.config.policy.class.name",
         known: &[],
-        other: "the class needs a JVM, so configs are changed without this policy. Restrict AlterConfigs with ACLs, \
-                and remove the setting",
+        other: "only ACLs restrict config changes. Restrict AlterConfigs with ACLs, and remove the setting",
     },
     Replacements {
         setting: "client.quota.callback.class",
         known: &[],
-        other: "the class needs a JVM, so its quotas are not enforced. Set them with `logbus quotas`, and remove the \
-                setting",
+        other: "only stored quotas apply. Set them with `logbus quotas`, and remove the setting",
     },
     Replacements {
         setting: "sasl.oauthbearer.jwt.validator.class",
         known: &[],
-        other: "the class needs a JVM, so tokens get only the built-in checks. Review the other sasl.oauthbearer \
-                settings, and remove this one",
+        other: "tokens get only the built-in checks. Review the other sasl.oauthbearer settings, and remove this one",
     },
     Replacements {
         setting: "ssl.engine.factory.class",
         known: &[],
-        other: "the class needs a JVM, so certificates get only the built-in checks. Review the other ssl settings, \
-                and remove this one",
+        other: "certificates get only the built-in checks. Review the other ssl settings, and remove this one",
     },
     Replacements {
         setting: "security.providers",
         known: &[],
-        other: "the classes need a JVM, so the built-in algorithms are used. Check that they meet your requirements, \
-                and remove the setting",
+        other: "only the built-in algorithms exist. Check that they meet your requirements, and remove the setting",
     },
 ];
 
@@ -171,12 +164,6 @@ pub fn advice(setting: &str, class: &str) -> &'static str {
     };
     let class = class.to_ascii_lowercase();
     row.known.iter().find(|(part, _)| class.contains(part)).map_or(row.other, |(_, advice)| advice)
-}
-
-/// Returns whether `text` is the advice for a class that restricts clients.
-pub(crate) fn is_for_safeguard(text: &str) -> bool {
-    let mut rows = TABLE.iter().filter(|row| SAFEGUARDS.contains(&row.setting));
-    rows.any(|row| row.other == text || row.known.iter().any(|(_, advice)| *advice == text))
 }
 
 #[cfg(test)]

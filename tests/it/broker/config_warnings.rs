@@ -86,13 +86,11 @@ fn a_new_topic_warns_about_its_configs_without_effect() {
 }
 
 #[test]
-fn a_custom_security_class_is_logged_as_an_error_and_blocks_a_migration() {
-    let broker = Broker::with(&["create.topic.policy.class.name=com.example.Policy"]);
-    let printed = warnings_of(&broker, "configs set --broker 1 principal.builder.class=com.example.Builder");
-    assert!(printed.contains("Review the ACLs"), "{printed}");
-    for consequence in ["topics are created without this policy", "Review the ACLs"] {
-        assert!(line_with(&broker.wait_for_log(consequence), consequence).contains("ERROR"));
-    }
-    let report = run(&broker, "migrate check").out;
-    assert!(line_with(&report, "principal.builder.class").starts_with("FAIL  plug-ins"), "{report}");
+fn a_custom_security_class_is_rejected_as_a_dynamic_config() {
+    let broker = Broker::with(&[]);
+    let set = |class: &str| run(&broker, &format!("configs set --broker 1 principal.builder.class={class}"));
+
+    let custom = set("com.example.Builder");
+    assert!(custom.code != 0 && custom.err.contains("Review the ACLs"), "{custom:?}");
+    assert_eq!(set("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder").code, 0);
 }

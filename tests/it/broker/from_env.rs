@@ -105,6 +105,52 @@ fn bitnamis_variables_create_scram_users_from_a_password_file() {
     assert!(!output.contains("hunter2") && !output.contains("unknown setting"), "{output}");
 }
 
+/// Returns whether a user can authenticate to the node at `port`.
+fn can_authenticate(port: u16, mechanism: &str, user: &str, password: &str) -> bool {
+    let module = if mechanism == "PLAIN" { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
+    let client = tempfile::NamedTempFile::new().unwrap();
+    let properties = format!(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\nsasl.jaas.config=\
+         org.apache.kafka.common.security.{module} required username={user} password={password};"
+    );
+    std::fs::write(&client, properties).unwrap();
+
+    let mut tool = logbus(["topics", "list", "-b", &format!("127.0.0.1:{port}"), "--command-config"]);
+    tool.arg(client.path()).output().unwrap().status.success()
+}
+
+#[test]
+fn a_chosen_password_ends_bitnamis_default_also_on_an_existing_volume() {
+    let directory = tempfile::tempdir().unwrap();
+    let port = free_port();
+    let node = |data: &str, users: &[(&str, &str)]| {
+        let mut command = logbus(["broker", "--from-env"]);
+        command.envs(users.iter().copied()).envs([
+            ("KAFKA_CFG_LOG_DIRS", directory.path().join(data).to_str().unwrap()),
+            ("KAFKA_CFG_LISTENERS", &format!("INTERNAL://127.0.0.1:{port}")),
+            ("KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP", "INTERNAL:SASL_PLAINTEXT"),
+            ("KAFKA_CFG_SASL_ENABLED_MECHANISMS", "PLAIN,SCRAM-SHA-256"),
+            ("KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL", "SCRAM-SHA-256"),
+        ]);
+        command
+    };
+    let accepts = |user, password| ["PLAIN", "SCRAM-SHA-256"].map(|name| can_authenticate(port, name, user, password));
+
+    for data in ["same-user", "other-user"] {
+        run(node(data, &[]), &|| assert_eq!(accepts("user", "bitnami"), [true; 2]));
+    }
+
+    let ann = [("KAFKA_CLIENT_USERS", "ann"), ("KAFKA_CLIENT_PASSWORDS", "hunter2")];
+    run(node("same-user", &ann[1..]), &|| {
+        assert_eq!(accepts("user", "bitnami"), [false; 2]);
+        assert_eq!(accepts("user", "hunter2"), [true; 2]);
+    });
+    run(node("other-user", &ann), &|| {
+        assert_eq!(accepts("user", "bitnami"), [false; 2]);
+        assert!(can_authenticate(port, "PLAIN", "ann", "hunter2"));
+    });
+}
+
 #[test]
 fn a_security_variable_that_cannot_be_honored_stops_the_start() {
     let directory = tempfile::tempdir().unwrap();

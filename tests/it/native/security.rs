@@ -60,7 +60,11 @@ fn every_security_protocol_works_and_failures_are_explained() {
         ("sasl_plaintext", "plain", "plain.PlainLoginModule required user_alice=\"alice-secret\""),
         ("sasl_plaintext", "scram-sha-256", "scram.ScramLoginModule required"),
         ("sasl_plaintext", "scram-sha-512", "scram.ScramLoginModule required"),
-        ("sasl_plaintext", "oauthbearer", "oauthbearer.OAuthBearerLoginModule required"),
+        (
+            "sasl_plaintext",
+            "oauthbearer",
+            "oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=admin",
+        ),
         ("sasl_ssl", "scram-sha-512", "scram.ScramLoginModule required"),
     ] {
         let class = format!("org.apache.kafka.common.security.{module}");

@@ -55,11 +55,11 @@ fn node([tls, mutual, login, plain]: [u16; 4]) -> Node {
         MECHANISMS.join(","),
     );
     for (mechanism, class) in [
-        ("scram-sha-256", "scram.ScramLoginModule"),
-        ("scram-sha-512", "scram.ScramLoginModule"),
-        ("oauthbearer", "oauthbearer.OAuthBearerLoginModule"),
+        ("scram-sha-256", "scram.ScramLoginModule required"),
+        ("scram-sha-512", "scram.ScramLoginModule required"),
+        ("oauthbearer", "oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=admin"),
     ] {
-        text += &format!("listener.name.login.{mechanism}.sasl.jaas.config={module}.{class} required;\n");
+        text += &format!("listener.name.login.{mechanism}.sasl.jaas.config={module}.{class};\n");
     }
     NodeBuilder::standalone().listeners(&listeners).properties(&text).start()
 }

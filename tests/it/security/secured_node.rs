@@ -45,7 +45,8 @@ impl SecuredNode {
              sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER\n\
              listener.name.sasl_plaintext.plain.sasl.jaas.config={module} {users};\n\
              listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=\
-             org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;\n\
+             org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
+             unsecuredLoginStringClaim_sub=admin;\n\
              authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
              super.users=User:admin;User:ANONYMOUS\n\
              logbus.admin.listener=127.0.0.1:{admin}\nlogbus.audit.file=@HOME/audit.json\n{}",

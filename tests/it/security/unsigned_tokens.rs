@@ -1,4 +1,4 @@
-//! A listener accepts unsigned OAUTHBEARER tokens only without a JWKS URL, and then with a warning.
+//! A listener accepts unsigned OAUTHBEARER tokens only if it has no JWKS URL and asks for them, and then with a warning.
 
 use std::fs;
 

@@ -1,8 +1,6 @@
 //! Settings that leave a broker less protected than its operator is likely to expect.
 
-use std::net::IpAddr;
-
-use super::super::listener::{Listener, SecurityProtocol};
+use super::super::listener::SecurityProtocol;
 use super::super::setting::{Scope, Setting};
 use super::super::table;
 use super::{BrokerConfig, ConfigError};
@@ -12,13 +10,6 @@ const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 impl BrokerConfig {
     /// Returns warnings about security settings that are accepted but probably not intended.
     pub fn security_warnings(&self) -> Vec<String> {
-        let unmapped = self.unmapped_controller_listeners().map(|listener| {
-            format!(
-                "controller listener {listener} accepts unauthenticated PLAINTEXT connections from any local user, \
-                 although other listeners are secured, and Apache Kafka would refuse to start: {}",
-                mapping_advice(listener)
-            )
-        });
         let is_sensitive = |name: &str| {
             let base = table::listener_base_name(name).unwrap_or(name);
             table::find(Scope::Broker, base).is_some_and(Setting::is_sensitive)
@@ -27,57 +18,37 @@ impl BrokerConfig {
         let unexpanded = file.iter().filter(|(name, value)| value.contains("${") && is_sensitive(name)).map(|(name, _)| {
             format!("{name} contains `${{` and is used literally: a placeholder needs a config provider, as in ${{env:NAME}}")
         });
-        unmapped.chain(unexpanded).collect()
+        unexpanded.collect()
     }
 
-    /// Returns whether no broker listener requires its clients to authenticate.
-    pub fn has_no_authentication(&self) -> bool {
-        let authenticates = |listener: &Listener| match listener.protocol {
-            SecurityProtocol::Plaintext => false,
-            SecurityProtocol::Ssl => {
-                self.listener_value(&listener.name, "ssl.client.auth").map(str::trim) == Some("required")
-            }
-            SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => true,
-        };
-        !self.listeners().iter().any(|listener| !self.is_controller_listener(&listener.name) && authenticates(listener))
-    }
-
-    /// Rejects a controller listener that is PLAINTEXT only by default and is reachable from other machines.
+    /// Rejects a controller listener that would be PLAINTEXT only by default. Kafka applies that default only if no
+    /// listener uses SSL or SASL (`effectiveListenerSecurityProtocolMap`).
     pub(super) fn check_controller_listeners(&self) -> Result<(), ConfigError> {
-        match self.unmapped_controller_listeners().find(|listener| !is_loopback(&listener.host)) {
-            Some(listener) => Err(ConfigError::Conflict(format!(
-                "No security protocol defined for listener {}. Other listeners use SSL or SASL, so it does not default to \
-                 PLAINTEXT: {}",
-                listener.name,
-                mapping_advice(listener)
-            ))),
-            None => Ok(()),
+        if self.inner.file.values.contains_key(PROTOCOL_MAP) {
+            return Ok(());
         }
+
+        let mut names: Vec<String> = self.listeners().iter().map(|listener| listener.name.clone()).collect();
+        let Some(unmapped) = names.iter().find(|name| SecurityProtocol::from_name(name).is_none()).cloned() else {
+            return Ok(());
+        };
+        for name in self.controller_listener_names().iter().map(|name| name.to_ascii_uppercase()) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+
+        let mut protocols = names.iter().filter_map(|name| SecurityProtocol::from_name(name));
+        let Some(secure) = protocols.find(|protocol| *protocol != SecurityProtocol::Plaintext) else { return Ok(()) };
+
+        let entry = |name: &String| format!("{name}:{}", SecurityProtocol::from_name(name).unwrap_or(secure).name());
+        let map = names.iter().map(entry).collect::<Vec<_>>().join(",");
+        Err(ConfigError::Conflict(format!(
+            "No security protocol defined for listener {unmapped}. Other listeners use SSL or SASL, so it does not \
+             default to PLAINTEXT: set {PROTOCOL_MAP}={map} or, to leave it open to everyone who can connect, use \
+             {unmapped}:PLAINTEXT in that line"
+        )))
     }
-
-    /// Returns the controller listeners that are PLAINTEXT only by default. Kafka applies that default only if no listener
-    /// uses SSL or SASL (`effectiveListenerSecurityProtocolMap`).
-    fn unmapped_controller_listeners(&self) -> impl Iterator<Item = &Listener> {
-        let names = self.listeners().iter().map(|listener| &listener.name).chain(self.controller_listener_names());
-        let mut protocols = names.filter_map(|name| SecurityProtocol::from_name(name));
-        let needs_map = !self.inner.file.values.contains_key(PROTOCOL_MAP)
-            && protocols.any(|protocol| protocol != SecurityProtocol::Plaintext);
-        self.listeners()
-            .iter()
-            .filter(move |listener| needs_map && SecurityProtocol::from_name(&listener.name).is_none())
-    }
-}
-
-fn mapping_advice(listener: &Listener) -> String {
-    let name = &listener.name;
-    format!(
-        "list all listeners in {PROTOCOL_MAP}, with {name}:SSL or {name}:SASL_SSL, or {name}:PLAINTEXT to leave it open"
-    )
-}
-
-/// An empty host means every interface, and any other name may resolve to an address that other machines reach.
-fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 #[cfg(test)]
@@ -91,9 +62,9 @@ mod tests {
     }
 
     #[test]
-    fn rejects_reachable_plaintext_default_for_controller_listener_on_secured_broker() {
+    fn rejects_plaintext_default_for_controller_listener_on_secured_broker() {
         for protocol in ["SASL_PLAINTEXT", "SASL_SSL", "ssl"] {
-            for host in ["", "0.0.0.0", "[::]", "10.0.0.1", "kafka-1"] {
+            for host in ["", "0.0.0.0", "[::]", "10.0.0.1", "kafka-1", "localhost", "127.0.0.1", "[::1]"] {
                 let listeners = format!("listeners={protocol}://localhost:1,CONTROLLER://{host}:2");
                 let error = warnings(&listeners).unwrap_err();
                 assert!(error.starts_with("No security protocol defined for listener CONTROLLER."), "{error}");
@@ -108,11 +79,17 @@ mod tests {
     }
 
     #[test]
-    fn warns_about_plaintext_default_for_controller_listener_on_loopback() {
-        for host in ["localhost", "127.0.0.1", "[::1]"] {
-            let warnings = warnings(&format!("listeners=SASL_SSL://:1,CONTROLLER://{host}:2")).unwrap();
-            assert!(warnings.len() == 1 && warnings[0].contains(PROTOCOL_MAP), "{warnings:?}");
-        }
+    fn the_error_for_an_unmapped_controller_listener_has_the_line_that_secures_it() {
+        let listeners = "listeners=PLAINTEXT://:1,SASL_SSL://:2,CONTROLLER://localhost:3";
+        let line = format!("{PROTOCOL_MAP}=PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:SASL_SSL");
+
+        assert!(warnings(listeners).unwrap_err().contains(&format!("set {line} or")));
+        assert_eq!(warnings(&format!("{listeners}\n{line}")), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn a_secured_node_without_a_controller_listener_needs_no_map() {
+        assert_eq!(warnings("listeners=SASL_SSL://localhost:1"), Ok(Vec::new()));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Config errors, which prevent startup, and warnings, which do not.
+//! Errors in a config, and warnings about settings without effect.
 
 use std::fmt;
 
@@ -41,7 +41,7 @@ impl ConfigError {
     }
 }
 
-/// A problem with a setting that does not prevent startup.
+/// A setting without effect. Only one that [weakens security](Warning::weakens_security) prevents startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Warning {
     /// The setting is unknown.
@@ -65,6 +65,13 @@ pub enum Warning {
         /// The setting's description, or the reason that it has no effect.
         doc: &'static str,
     },
+    /// The setting names a Java class that restricts clients.
+    Safeguard {
+        /// The setting.
+        name: String,
+        /// What applies in place of the class, and what to do.
+        advice: &'static str,
+    },
     /// The setting was removed in Kafka 4.
     Removed(String),
 }
@@ -80,6 +87,9 @@ impl fmt::Display for Warning {
                 write!(f, "setting {name} has no effect yet: logbus does not support {what}")
             }
             Warning::Ignored { name, doc } => write!(f, "setting {name} has no effect in logbus: {doc}"),
+            Warning::Safeguard { name, advice } => {
+                write!(f, "setting {name} names a Java class that logbus cannot run: {advice}")
+            }
             Warning::Removed(name) => write!(f, "setting {name} was removed in Kafka 4: it has no effect"),
         }
     }

@@ -164,7 +164,7 @@ async fn serve(config: BrokerConfig, status_path: Option<&Path>, startup: Option
     let admin_listener =
         config.admin_listener().map(|(host, port)| address(if host.is_empty() { "0.0.0.0" } else { host }, port));
     if config.has_role(Role::Broker) {
-        admin::check_openness(&config).await.map_err(|(what, hint)| CliError::failed(what).with_hint(hint))?;
+        admin::check_registry_listener(&config).map_err(|(what, hint)| CliError::failed(what).with_hint(hint))?;
     }
     let names = admin_allowed_hosts(&config).await;
     // Startup may have to wait for other voters. It is safe to abort at any time, because nothing has been acknowledged
@@ -244,10 +244,18 @@ async fn start(config: &BrokerConfig, startup: Option<&Startup>) -> Result<(Serv
         Some(startup) => startup.prepare(config).await?,
         None => None,
     };
-    match Server::start(config.clone()).await {
-        Ok(server) => Ok((server, lock)),
-        Err(error) => Err(start_error(error, config).await),
+    let server = match Server::start(config.clone()).await {
+        Ok(server) => server,
+        Err(error) => return Err(start_error(error, config).await),
+    };
+
+    if let Some(startup) = startup
+        && let Err(error) = startup.replace_default_passwords(server.broker()).await
+    {
+        server.stop().await;
+        return Err(error);
     }
+    Ok((server, lock))
 }
 
 /// Sends a state change to systemd, for units with `Type=notify`. Does nothing outside systemd.

@@ -58,7 +58,8 @@ impl Fixture {
              ssl.keystore.type=PEM\nssl.keystore.location={}\n{}listener.name.mutual.ssl.client.auth=required\n\
              sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\n\
              listener.name.login.plain.sasl.jaas.config={module}.plain.PlainLoginModule required user_alice=\"alice-secret\";\n\
-             listener.name.login.oauthbearer.sasl.jaas.config={module}.oauthbearer.OAuthBearerLoginModule required;\n\
+             listener.name.login.oauthbearer.sasl.jaas.config={module}.oauthbearer.OAuthBearerLoginModule required \
+             unsecuredLoginStringClaim_sub=admin;\n\
              authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
              super.users=User:ANONYMOUS\noffsets.topic.replication.factor=1\nauto.create.topics.enable=false\n{}{}",
             fixture("broker.pem"),

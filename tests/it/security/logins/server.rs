@@ -61,7 +61,7 @@ fn settings(listeners: &str) -> Vec<String> {
         for (mechanism, module) in [
             ("scram-sha-256", "scram.ScramLoginModule required"),
             ("scram-sha-512", "scram.ScramLoginModule required"),
-            ("oauthbearer", "oauthbearer.OAuthBearerLoginModule required"),
+            ("oauthbearer", "oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=admin"),
         ] {
             let class = format!("org.apache.kafka.common.security.{module}");
             lines.push(format!("listener.name.{listener}.{mechanism}.sasl.jaas.config={class};"));

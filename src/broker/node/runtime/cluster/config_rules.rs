@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 pub(crate) use self::tiered::accepts_tiered_topics;
 use crate::runtime::security::authentication::unsigned_tokens;
 use logbus_config::{
-    BrokerConfig, ConfigError, ConfigValidationError, Role, Scope, Type, describe, has_placeholder,
+    BrokerConfig, ConfigError, ConfigValidationError, Role, Scope, Type, Warning, describe, effect, has_placeholder,
     is_provider_setting, table, validate_broker_config, validate_client_metrics_config, validate_group_config,
     validate_group_configs, validate_topic_config, validate_topic_configs,
 };
@@ -168,6 +168,12 @@ fn check_broker(
     pairs(&new)
         .try_for_each(|(name, value)| validate_broker_config(name, value, for_all))
         .map_err(|why| refusal(ConfigKind::Broker, &why))?;
+
+    let effect_of = |(name, value)| effect::when_dynamic(Scope::Broker, name, value);
+    if let Some(warning) = pairs(&new).filter_map(effect_of).find(Warning::weakens_security) {
+        return Err(Refusal::new(ErrorCode::InvalidRequest, warning.to_string()));
+    }
+
     // A dedicated controller need not have the files and variables of the brokers.
     if for_all && !config.has_role(Role::Broker) {
         new.retain(|_, value| !has_placeholder(value));
@@ -182,7 +188,10 @@ fn check_broker(
     kept[usize::from(!for_all)].extend(new.clone());
     let bad = |message: String| Refusal::new(ErrorCode::InvalidRequest, message);
     let next = overlay(config, &kept).map_err(|why| bad(why.kafka_message()))?;
-    unsigned_tokens::check_change(config, &next, new.keys().map(String::as_str)).map_err(bad)?;
+    if new.keys().any(|name| name.contains("sasl.")) {
+        unsigned_tokens::check_change(config, &next).map_err(bad)?;
+    }
+
     // The messages of these rules quote values, and a placeholder may resolve to a secret.
     let hides_values = kept.iter().flatten().any(|(name, value)| name.starts_with("log.") && has_placeholder(value));
     tiered::check_broker(&next, image, &new).map_err(|message| match hides_values {

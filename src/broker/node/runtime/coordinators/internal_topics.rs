@@ -6,10 +6,10 @@ use std::sync::Arc;
 use tracing::info;
 
 use crate::runtime::broker::Broker;
-use crate::runtime::security::origin::{ListenerRole, Origin};
+use crate::runtime::security::origin::Origin;
 use crate::runtime::support::log_limit::limited;
 use logbus_config::{BrokerConfig, EffectiveGroupConfig, Value};
-use logbus_model::{ErrorCode, OFFSETS_TOPIC, Principal, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use logbus_model::{ErrorCode, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use logbus_segment_objects::MetadataTopicConfig;
 use logbus_tiering::METADATA_TOPIC;
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -84,15 +84,7 @@ pub(crate) fn spec(name: &str, config: &BrokerConfig) -> Option<CreatableTopic> 
 pub(crate) fn request_creation(broker: &Arc<Broker>, topic: &str) {
     let Some(spec) = spec(topic, &broker.config) else { return };
     // The broker creates the topic on its own authority, whatever the client's ACLs.
-    let origin = Origin {
-        principal: Principal::anonymous(),
-        client_id: None,
-        peer: ([127, 0, 0, 1], 0).into(),
-        listener: broker.config.inter_broker_listener_name().into(),
-        face: ListenerRole::Broker,
-        is_own: true,
-        api: None,
-    };
+    let origin = Origin::internal(&broker.config);
     let broker = Arc::clone(broker);
     let topic = topic.to_owned();
     logbus_tasks::spawn(async move {

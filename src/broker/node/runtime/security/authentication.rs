@@ -1,14 +1,16 @@
 //! Authentication config and credentials for each listener.
 //!
 //! `rules` reads the config, `bearer` validates OAUTHBEARER tokens, `kerberos` verifies tickets, `passwords` verifies
-//! plaintext passwords, `unsigned_tokens` decides where tokens may lack a signature, and `stats` counts authentications
-//! and logs failures. The SASL exchange with a client is in the `api` layer.
+//! plaintext passwords, `stored_passwords` replaces a known SCRAM password, `unsigned_tokens` decides where tokens may
+//! lack a signature, and `stats` counts authentications and logs failures. The SASL exchange with a client is in the
+//! `api` layer.
 
 mod bearer;
 mod kerberos;
 mod passwords;
 mod rules;
 mod stats;
+pub mod stored_passwords;
 pub(crate) mod strimzi_options;
 pub(crate) mod unsigned_tokens;
 
@@ -22,8 +24,8 @@ use parking_lot::Mutex;
 pub use self::bearer::{Bearer, BearerRefusal, BearerRules};
 pub(crate) use self::kerberos::{AcceptedTicket, GSSAPI, KerberosRules};
 pub use self::passwords::Passwords;
-use self::rules::token_checker;
 pub use self::rules::{CredentialSource, Mechanism, Rules};
+use self::rules::{check_without_keys, token_checker};
 pub use self::stats::{AuthenticationStats, LoginCounts, Outcome, Refused};
 use logbus_config::{BrokerConfig, SecurityProtocol};
 use logbus_credentials::ScramCredential;
@@ -125,7 +127,7 @@ impl Authenticator {
         let rebuild = |(listener, old): (&String, &Arc<Rules>)| {
             let rules = Rules::of(config, listener, self.checkers.get(listener)).map(Arc::new).unwrap_or_else(|why| {
                 let why = config.redact("sasl.", why);
-                if old.accepts_unsigned_tokens() && unsigned_tokens::check_allowed(config, listener).is_err() {
+                if old.accepts_unsigned_tokens() && check_without_keys(config, listener).is_err() {
                     tracing::error!("{why}; OAUTHBEARER is disabled on this listener until then");
                     return Arc::new(old.without_tokens());
                 }

@@ -60,6 +60,19 @@ pub struct Origin {
 }
 
 impl Origin {
+    /// Returns the origin of a request that this node makes for itself.
+    pub(crate) fn internal(config: &BrokerConfig) -> Origin {
+        Origin {
+            principal: Principal::anonymous(),
+            client_id: None,
+            peer: ([127, 0, 0, 1], 0).into(),
+            listener: config.inter_broker_listener_name().into(),
+            face: ListenerRole::Broker,
+            is_own: true,
+            api: None,
+        }
+    }
+
     /// Sets the API of the current request. Requests already in flight keep their value.
     pub(crate) fn set_api(this: &mut Arc<Origin>, api: ApiKey) {
         if this.api != Some(api) {

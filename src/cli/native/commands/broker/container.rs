@@ -26,7 +26,8 @@ use self::volumes::Volumes;
 pub(super) use self::volumes::is_image;
 use crate::commands::zookeeper_config::{self, Lock, SingleBroker, Syntax};
 use crate::error::CliError;
-use logbus_config::{BrokerConfig, Warning};
+use logbus_broker::runtime::broker::Broker;
+use logbus_config::BrokerConfig;
 use logbus_model::{BrokerId, Properties};
 
 /// The config files that the command line names.
@@ -160,6 +161,11 @@ impl Startup {
         }
         Ok(lock)
     }
+
+    /// Replaces the default passwords that an earlier start has stored, if the user has chosen others.
+    pub(super) async fn replace_default_passwords(&self, broker: &Broker) -> Result<(), CliError> {
+        bitnami::stored::replace_default_passwords(broker, &self.merged.stored_passwords).await
+    }
 }
 
 /// Returns whether a command in the image starts a file for ZooKeeper without the image's scripts, as with
@@ -171,15 +177,6 @@ pub(super) fn needs_lock(properties: &Properties) -> bool {
     let Ok((config, _)) = BrokerConfig::from_properties(properties) else { return true };
     let dir = config.metadata_log_dir();
     markers::is_single_node(&dir) || !zookeeper_config::has_metadata_log(&dir)
-}
-
-/// Fails if the node would run without a Java class that restricts clients.
-pub(super) fn refuse_weaker_security(warnings: &[Warning]) -> Result<(), CliError> {
-    match warnings.iter().find(|warning| warning.weakens_security()) {
-        Some(warning) => Err(CliError::failed(warning.to_string())
-            .with_hint("the node does not start with this variable, because it would be less secure than configured")),
-        None => Ok(()),
-    }
 }
 
 /// Prints the phrases of Kafka's log that Testcontainers and scripts wait for. They go to stdout, so that the log level

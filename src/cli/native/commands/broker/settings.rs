@@ -1,8 +1,6 @@
 //! Loads the broker's configuration from file, environment and flags, and formats new log directories.
 
 use std::fs;
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use super::Broker;
@@ -46,15 +44,12 @@ pub(super) fn load(args: &Broker, startup: Option<&Startup>) -> Result<BrokerCon
 
     let (config, warnings) = BrokerConfig::from_properties(&properties)
         .map_err(|e| CliError::failed(e.to_string()).with_hint(hint(&e, args.from_env)))?;
-    if args.from_env {
-        container::refuse_weaker_security(&warnings)?;
+    if let Some(warning) = warnings.iter().find(|warning| warning.weakens_security()) {
+        return Err(CliError::failed(warning.to_string())
+            .with_hint("the node does not start with this setting, because it would be less secure than configured"));
     }
     for warning in warnings {
-        if warning.weakens_security() {
-            tracing::error!("{warning}");
-        } else {
-            tracing::warn!("{warning}");
-        }
+        tracing::warn!("{warning}");
     }
 
     if let Some(startup) = startup {
@@ -63,10 +58,9 @@ pub(super) fn load(args: &Broker, startup: Option<&Startup>) -> Result<BrokerCon
     Ok(config)
 }
 
-/// Writes a config file. Only its owner can read a new one, because it may contain passwords.
+/// Writes a config file. Other users cannot read it, because it may contain passwords.
 pub(super) fn write(path: &Path, properties: &Properties) -> Result<(), CliError> {
-    let file = fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(path);
-    file.and_then(|mut file| file.write_all(properties.to_editable_text().as_bytes()))
+    logbus_platform::permissions::write_private(path, properties.to_editable_text())
         .map_err(|e| CliError::file("write", path, &e))
 }
 

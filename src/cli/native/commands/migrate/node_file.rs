@@ -86,7 +86,7 @@ impl NodeConfig {
             Ok(()) => Finding::new("authentication", Health::Ok, "no listener needs a Java class"),
             Err(why) => Finding::new("authentication", Health::Failed, why),
         });
-        findings.extend(self.check_security().await);
+        findings.extend(self.check_security());
         for listener in &preflight.kerberos {
             findings.push(kerberos::check(listener, self.kerberos_peer_host(&listener.name).as_deref()));
         }
@@ -148,24 +148,23 @@ impl NodeConfig {
     }
 
     /// Returns what the node would log about its security settings at startup.
-    async fn check_security(&self) -> Vec<Finding> {
+    fn check_security(&self) -> Vec<Finding> {
         const CHECK: &str = "security";
         let warning = |detail| Finding::new(CHECK, Health::Warning, detail);
         let mut findings: Vec<Finding> = preflight::security_warnings(&self.config).into_iter().map(warning).collect();
 
         // Only a broker runs the admin daemon.
-        if self.config.has_role(Role::Broker) {
-            match logbus_embedded_admin::openness_warnings(&self.config).await {
-                Ok(warnings) => findings.extend(warnings.into_iter().map(warning)),
-                Err((problem, hint)) => findings.push(Finding::new(CHECK, Health::Failed, problem).with_hint(hint)),
-            }
+        if self.config.has_role(Role::Broker)
+            && let Err((problem, hint)) = logbus_embedded_admin::check_registry_listener(&self.config)
+        {
+            findings.push(Finding::new(CHECK, Health::Failed, problem).with_hint(hint));
         }
         findings
     }
 
     /// Returns whether a warning is about a plug-in that is not one of Kafka's defaults.
     fn is_custom_plug_in(&self, warning: &Warning) -> bool {
-        let Warning::Ignored { name, .. } = warning else { return false };
+        let (Warning::Ignored { name, .. } | Warning::Safeguard { name, .. }) = warning else { return false };
         self.config.raw(name).is_some_and(|value| effect::names_plug_in(name, value))
     }
 
@@ -227,8 +226,8 @@ mod tests {
     fn reports_the_security_warnings_and_refusals_of_the_broker() {
         let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n";
         assert_eq!(problems("ssl.key.password=${PASSWORD}"), [("security", Health::Warning)]);
-        assert_eq!(problems(authorizer), [("security", Health::Warning)]);
-        assert_eq!(problems(&format!("{authorizer}logbus.admin.listener=:8082")), [("security", Health::Failed)]);
+        assert_eq!(problems(&format!("{authorizer}logbus.admin.listener=:8082")), []);
+        assert_eq!(problems("logbus.schema.registry.listener=8081"), [("security", Health::Failed)]);
     }
 
     #[test]

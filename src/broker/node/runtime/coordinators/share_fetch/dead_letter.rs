@@ -1,7 +1,6 @@
 //! The task that writes a share partition's rejected and undeliverable records to the dead-letter topic (KIP-1191).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -13,9 +12,9 @@ use super::live::{LiveSharePartition, Phase};
 use super::log::{Batches, LogRead};
 use crate::runtime::broker::Broker;
 use crate::runtime::partitions::partition::{Produced, run_blocking};
-use crate::runtime::security::origin::{ListenerRole, Origin};
+use crate::runtime::security::origin::Origin;
 use crate::runtime::support::log_limit::limited;
-use logbus_model::{BrokerId, CollectRows as _, ErrorCode, Offset, PartitionId, Principal, TimestampMs, Uuid};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, Offset, PartitionId, TimestampMs, Uuid};
 use logbus_state::metadata::ConfigResource;
 use logbus_state::partition::{Acks, Isolation};
 use logbus_state::share_partition::{DeadLetterCause, DeadLetterConfig, DeadLetters};
@@ -266,15 +265,7 @@ impl Writer<'_> {
             configs: vec![set(DeadLetterConfig::TOPIC_ENABLE, "true"), set("message.timestamp.type", "CreateTime")],
             ..Default::default()
         };
-        let origin = Origin {
-            principal: Principal::anonymous(),
-            client_id: None,
-            peer: (Ipv4Addr::LOCALHOST, 0).into(),
-            listener: self.broker.config.inter_broker_listener_name().into(),
-            face: ListenerRole::Broker,
-            is_own: true,
-            api: None,
-        };
+        let origin = Origin::internal(&self.broker.config);
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, ..Default::default() };
         let reply = self.broker.controller.forward(&origin, request).await.map_err(|refusal| refusal.code)?;
         match reply.answer.topics.first().map(|topic| ErrorCode::from_code(topic.error_code)) {

@@ -220,20 +220,22 @@ fn bearer_rules(
         _ if checker.is_some() || verifies_signatures(config, listener) => checker
             .map(|checker| BearerRules::Signed(Arc::clone(checker)))
             .ok_or_else(|| "enabling OAUTHBEARER signature verification requires a restart".to_owned()),
-        _ => {
-            unsigned_tokens::check_allowed(config, listener)?;
-            let modules = login_modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule")?;
-            let module = modules.first().ok_or_else(|| {
-                format!(
-                    "OAUTHBEARER has no JWKS endpoint: set sasl.oauthbearer.jwks.endpoint.url or, to accept unsigned \
-                     tokens for testing only, set \
-                     {}=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
-                    jaas_config_name(listener, "OAUTHBEARER")
-                )
-            })?;
-            BearerRules::unsecured(module)
-        }
+        _ => unsigned_tokens::rules(config, listener),
     }
+}
+
+/// Fails if OAUTHBEARER is enabled on a listener that has no keys, and cannot be used without them.
+pub(super) fn check_without_keys(config: &BrokerConfig, listener: &str) -> Result<(), String> {
+    if enables_tokens(config, listener) { mechanism(config, listener, "OAUTHBEARER", None).map(drop) } else { Ok(()) }
+}
+
+fn enables_tokens(config: &BrokerConfig, listener: &str) -> bool {
+    enabled_mechanisms(config, listener).any(|name| name == "OAUTHBEARER")
+}
+
+/// Returns whether a listener that starts with this config fetches the keys of an identity provider.
+pub(super) fn has_keys(config: &BrokerConfig, listener: &str) -> bool {
+    enables_tokens(config, listener) && verifies_signatures(config, listener)
 }
 
 fn oauth_setting<'a>(config: &'a BrokerConfig, listener: &str, name: &str) -> Option<&'a str> {
@@ -254,8 +256,7 @@ fn verifies_signatures(config: &BrokerConfig, listener: &str) -> bool {
 /// # Errors
 /// Fails if the config is invalid or the keys cannot be fetched.
 pub(crate) async fn token_checker(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<TokenChecker>>, String> {
-    if !enabled_mechanisms(config, listener).any(|name| name == "OAUTHBEARER") || !verifies_signatures(config, listener)
-    {
+    if !has_keys(config, listener) {
         return Ok(None);
     }
     let modules = login_modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule")?;
@@ -362,7 +363,8 @@ mod tests {
     fn a_jwks_url_never_leaves_a_listener_accepting_unsigned_tokens() {
         let unsigned = [
             "sasl.enabled.mechanisms=OAUTHBEARER",
-            "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=a.OAuthBearerLoginModule required;",
+            "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=a.OAuthBearerLoginModule required \
+             unsecuredLoginStringClaim_sub=admin;",
         ];
         assert!(rules(&unsigned).unwrap().accepts_unsigned_tokens());
         for prefix in ["", "listener.name.sasl_plaintext.", "listener.name.sasl_plaintext.oauthbearer."] {

@@ -1,64 +1,55 @@
-//! Keeps a listener from accepting unsigned tokens when the config names an endpoint for verifying them.
+//! Decides whether a listener without a JWKS URL may accept unsigned tokens.
 //!
-//! Such an endpoint shows that the operator wants verification. It may still not apply to the listener, because it is
-//! one of Strimzi's options, has another prefix, or was set dynamically. The exception is a listener that asks for unsigned
-//! tokens in its JAAS options, beside another listener that has its own endpoint.
+//! It may only if its login module has `unsecured…` options and no others. Kafka's documentation sets up unsigned tokens
+//! with `unsecuredLoginStringClaim_sub` alone, so that counts. Beside other options it does not: configs for the handlers
+//! of Strimzi and Confluent have it only because Kafka's default login fails without it.
 
-use super::rules::{Rules, login_modules};
+use super::bearer::BearerRules;
+use super::rules::{Rules, check_without_keys, has_keys, jaas_config_name, login_modules};
 use super::sasl_listeners;
-use logbus_config::{BrokerConfig, system_property};
-use logbus_credentials::jaas::{self, LoginModule};
+use logbus_config::BrokerConfig;
 
-/// The endpoints that Strimzi also reads from system properties and from the environment.
-const STRIMZI_ENDPOINTS: [&str; 2] = ["oauth.jwks.endpoint.uri", "oauth.introspection.endpoint.uri"];
+/// Returns the rules for unsigned tokens, or an error if the listener does not ask for them.
+pub(super) fn rules(config: &BrokerConfig, listener: &str) -> Result<BearerRules, String> {
+    let modules = login_modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule")?;
+    let Some(module) = modules.first().filter(|module| !module.options.is_empty()) else {
+        return Err(refusal(listener, "OAUTHBEARER has no JWKS URL, so it cannot verify tokens"));
+    };
 
-/// Fails if the config names an endpoint, so that `listener` must not accept unsigned tokens.
-pub(super) fn check_allowed(config: &BrokerConfig, listener: &str) -> Result<(), String> {
-    let in_config = || {
-        let mut settings = config.raw_values().filter(|(name, _)| concerns(config, listener, name));
-        settings.find_map(|(name, value)| endpoint_in_setting(name, value))
-    };
-    let in_jaas_file = || {
-        let modules = login_modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule").ok()?;
-        Some(format!("the option {} in the JAAS file", endpoint_option(&modules)?))
-    };
-    match in_config().or_else(in_jaas_file).or_else(endpoint_in_environment) {
-        Some(place) => Err(refusal(listener, &place)),
-        None => Ok(()),
+    match module.options.iter().find(|(name, _)| !name.starts_with("unsecured")) {
+        Some((name, _)) => {
+            let problem = format!("OAUTHBEARER has no JWKS URL, and the JAAS option {name} does not verify tokens");
+            Err(refusal(listener, &problem))
+        }
+        None => BearerRules::unsecured(module),
     }
 }
 
-/// Fails if one of the `changed` dynamic configs names an endpoint, while a listener accepts unsigned tokens with
-/// `file`. A listener gets its keys only at startup.
-pub(crate) fn check_change<'a>(
-    file: &BrokerConfig,
-    next: &BrokerConfig,
-    changed: impl Iterator<Item = &'a str>,
-) -> Result<(), String> {
-    for name in changed {
-        let Some(place) = next.raw(name).and_then(|value| endpoint_in_setting(name, value)) else { continue };
-        if let Some(listener) = open_listeners(file).find(|listener| concerns(file, listener, name)) {
-            return Err(format!("listener {listener}: {}", refusal(listener, &place)));
-        }
+fn refusal(listener: &str, problem: &str) -> String {
+    format!(
+        "{problem}: set listener.name.{}.sasl.oauthbearer.jwks.endpoint.url in the config file or, to accept unsigned \
+         tokens for testing only, set {}=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
+         unsecuredLoginStringClaim_sub=\"admin\";",
+        listener.to_ascii_lowercase(),
+        jaas_config_name(listener, "OAUTHBEARER")
+    )
+}
+
+/// Fails if `next` has OAUTHBEARER on a listener that neither has keys nor asks for unsigned tokens. A listener gets its
+/// keys only at startup, from `file`.
+pub(crate) fn check_change(file: &BrokerConfig, next: &BrokerConfig) -> Result<(), String> {
+    for listener in sasl_listeners(file).filter(|listener| !has_keys(file, listener)) {
+        check_without_keys(next, listener)
+            .map_err(|why| next.redact("sasl.", format!("listener {listener}: {why}")))?;
     }
     Ok(())
 }
 
-/// Returns whether an endpoint in `setting` may have been meant for `listener`.
-fn concerns(config: &BrokerConfig, listener: &str, setting: &str) -> bool {
-    let is_prefix = |name: &str| setting.starts_with(&format!("listener.name.{}.", name.to_ascii_lowercase()));
-    let is_for_other_listener = sasl_listeners(config).any(|other| other != listener && is_prefix(other));
-
-    let modules = login_modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule").unwrap_or_default();
-    let mut options = modules.iter().flat_map(|module| &module.options);
-    let asks_for_unsigned_tokens = options.any(|(name, _)| name.starts_with("unsecured"));
-
-    !(is_for_other_listener && asks_for_unsigned_tokens)
-}
-
 /// Returns a warning for each listener that accepts unsigned tokens.
 pub(crate) fn warnings(config: &BrokerConfig) -> impl Iterator<Item = String> {
-    open_listeners(config).map(warning)
+    let is_open =
+        |listener: &&str| Rules::of(config, listener, None).is_ok_and(|rules| rules.accepts_unsigned_tokens());
+    sasl_listeners(config).filter(is_open).map(warning)
 }
 
 pub(super) fn warning(listener: &str) -> String {
@@ -66,55 +57,6 @@ pub(super) fn warning(listener: &str) -> String {
         "INSECURE: listener {listener} accepts unsigned OAUTHBEARER tokens, so any client can authenticate as any user, \
          including super users; set sasl.oauthbearer.jwks.endpoint.url to verify signatures"
     )
-}
-
-fn open_listeners(config: &BrokerConfig) -> impl Iterator<Item = &str> {
-    let is_open =
-        |listener: &&str| Rules::of(config, listener, None).is_ok_and(|rules| rules.accepts_unsigned_tokens());
-    sasl_listeners(config).filter(is_open)
-}
-
-fn refusal(listener: &str, place: &str) -> String {
-    format!(
-        "OAUTHBEARER would accept unsigned tokens, because {place} does not apply to it; set \
-         listener.name.{}.sasl.oauthbearer.jwks.endpoint.url in the config file to the JWKS URL of your identity \
-         provider and restart the node, or use another mechanism on this listener",
-        listener.to_ascii_lowercase()
-    )
-}
-
-/// Describes the endpoint that a setting names, without its value.
-fn endpoint_in_setting(name: &str, value: &str) -> Option<String> {
-    if name.ends_with("sasl.jaas.config") {
-        let modules = jaas::parse_setting(value).ok()?;
-        return Some(format!("the option {} in {name}", endpoint_option(&modules)?));
-    }
-    is_endpoint(name, value).then(|| name.to_owned())
-}
-
-fn endpoint_option(modules: &[LoginModule]) -> Option<&str> {
-    let mut options = modules.iter().flat_map(|module| &module.options);
-    options.find(|(name, value)| is_endpoint(name, value)).map(|(name, _)| name.as_str())
-}
-
-fn endpoint_in_environment() -> Option<String> {
-    for name in STRIMZI_ENDPOINTS {
-        if system_property(name).is_some_and(|value| !value.is_empty()) {
-            return Some(format!("-D{name} in KAFKA_OPTS"));
-        }
-        for variable in [name.to_ascii_uppercase().replace('.', "_"), name.to_owned()] {
-            if std::env::var_os(&variable).is_some_and(|value| !value.is_empty()) {
-                return Some(format!("the variable {variable}"));
-            }
-        }
-    }
-    None
-}
-
-fn is_endpoint(name: &str, value: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    let is_address = name.ends_with("uri") || name.ends_with("url");
-    is_address && (name.contains("jwks") || name.contains("introspection")) && !value.trim().is_empty()
 }
 
 #[cfg(test)]
@@ -125,56 +67,64 @@ mod tests {
     use super::*;
     use logbus_model::Properties;
 
-    const JAAS: &str = "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config";
-    const STRIMZI: &str = "a.OAuthBearerLoginModule required oauth.jwks.endpoint.uri=\"https://idp.example/keys\";";
+    const JAAS: &str = "listener.name.a.oauthbearer.sasl.jaas.config";
+    const URL: &str = "listener.name.a.sasl.oauthbearer.jwks.endpoint.url";
+    const MECHANISMS: &str = "listener.name.a.sasl.enabled.mechanisms";
+    const BARE: &str = "a.OAuthBearerLoginModule required;";
+    const ASKING: &str = "a.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"admin\";";
+    const STRIMZI: &str = "a.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"unused\" \
+                           oauth.jwks.endpoint.uri=\"https://idp.example/keys\";";
 
-    /// Returns the config of a listener that accepts unsigned tokens, with these additional lines.
+    /// Returns the config of a node whose client listener A enables OAUTHBEARER, with these additional lines.
     fn config(lines: &str) -> BrokerConfig {
         let text = format!(
-            "listeners=SASL_PLAINTEXT://127.0.0.1:1\nsasl.enabled.mechanisms=OAUTHBEARER,SCRAM-SHA-256\n\
-             {JAAS}=a.OAuthBearerLoginModule required;\n{lines}"
+            "listeners=A://127.0.0.1:1\nlistener.security.protocol.map=A:SASL_PLAINTEXT,B:PLAINTEXT\n\
+             sasl.enabled.mechanisms=OAUTHBEARER,SCRAM-SHA-256\n{lines}"
         );
         BrokerConfig::from_properties(&Properties::parse_str(&text)).unwrap().0
     }
 
-    #[test]
-    fn an_endpoint_that_does_not_apply_to_the_listener_is_refused_with_the_fix() {
-        let url = "sasl.oauthbearer.jwks.endpoint.url";
-        for lines in [
-            format!("{JAAS}={STRIMZI}"),
-            format!("{JAAS}={}", STRIMZI.replace("jwks", "introspection")),
-            format!("listener.name.other.oauthbearer.sasl.jaas.config={STRIMZI}"),
-            format!("listener.name.other.{url}=https://idp.example/keys"),
-            format!("listener.name.SASL_PLAINTEXT.{url}=https://idp.example/keys"),
-            format!("{url}=https://idp.example/keys\nlistener.name.sasl_plaintext.{url}="),
-        ] {
-            let error = Rules::of(&config(&lines), "SASL_PLAINTEXT", None).err().unwrap();
-            assert!(error.contains(&format!("set listener.name.sasl_plaintext.{url}")), "{lines}: {error}");
-            assert!(!error.contains("idp.example"), "{error}");
+    #[tokio::test]
+    async fn every_kind_of_listener_must_ask_for_unsigned_tokens() {
+        let controller = "listeners=B://127.0.0.1:1,A://127.0.0.1:2\ncontroller.listener.names=A";
+        let admin = "listeners=B://127.0.0.1:1\nlogbus.admin.listener=A://127.0.0.1:2";
+        for listeners in ["", controller, admin] {
+            for jaas in [String::new(), format!("{JAAS}={BARE}"), format!("{JAAS}={STRIMZI}")] {
+                let error = Authenticator::from_config(&config(&format!("{listeners}\n{jaas}"))).await.unwrap_err();
+                assert!(error.contains(&format!("set {URL} in")) && !error.contains("idp.example"), "{error}");
+
+                let (_, fix) = error.rsplit_once(" set ").unwrap();
+                assert_eq!(warnings(&config(&format!("{listeners}\n{fix}"))).count(), 1, "{fix}");
+            }
         }
-        assert_eq!(warnings(&config(&format!("{url}="))).count(), 1);
     }
 
     #[test]
-    fn a_listener_may_ask_for_unsigned_tokens_beside_one_with_its_own_endpoint() {
-        let other = "listeners=SASL_PLAINTEXT://127.0.0.1:1,SASL_SSL://127.0.0.1:2\n\
-                     listener.name.sasl_ssl.sasl.oauthbearer.jwks.endpoint.url=https://idp.example/keys";
-        assert!(check_allowed(&config(other), "SASL_PLAINTEXT").is_err());
+    fn a_dynamic_config_must_ask_for_unsigned_tokens() {
+        let change = |file: &str, dynamic: &[(&str, &str)]| {
+            let file = config(file);
+            check_change(&file, &file.with_dynamic([], dynamic.iter().copied()).unwrap())
+        };
 
-        let asking = format!("{other}\n{JAAS}=a.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"a\";");
-        assert_eq!(check_allowed(&config(&asking), "SASL_PLAINTEXT"), Ok(()));
+        let scram = format!("{MECHANISMS}=SCRAM-SHA-256");
+        assert!(change(&scram, &[(MECHANISMS, "OAUTHBEARER"), (JAAS, BARE)]).is_err());
+        assert_eq!(change(&scram, &[(MECHANISMS, "OAUTHBEARER"), (JAAS, ASKING)]), Ok(()));
+        assert_eq!(change(&scram, &[(JAAS, BARE)]), Ok(()));
+
+        assert!(change(&format!("{JAAS}={ASKING}"), &[(JAAS, STRIMZI)]).is_err());
+        assert_eq!(change(&format!("{URL}=https://idp.example/keys"), &[(JAAS, BARE)]), Ok(()));
     }
 
     #[tokio::test]
-    async fn a_stored_endpoint_disables_unsigned_tokens_and_keeps_the_other_mechanisms() {
-        let file = config("");
+    async fn a_stored_config_that_does_not_ask_disables_unsigned_tokens_and_keeps_the_other_mechanisms() {
+        let file = config(&format!("{JAAS}={ASKING}"));
         let authenticator = Authenticator::from_config(&file).await.unwrap();
         let mechanisms = |dynamic: &[(&str, &str)]| -> Vec<&str> {
             let config = Arc::new(file.with_dynamic([], dynamic.iter().copied()).unwrap());
-            authenticator.listener_rules(&config, "SASL_PLAINTEXT").unwrap().mechanism_names().collect()
+            authenticator.listener_rules(&config, "A").unwrap().mechanism_names().collect()
         };
-        let url = "listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.jwks.endpoint.url";
-        for stored in [(JAAS, STRIMZI), (url, "https://idp.example/keys")] {
+
+        for stored in [(JAAS, BARE), (JAAS, STRIMZI), (URL, "https://idp.example/keys")] {
             assert_eq!(mechanisms(&[]), ["OAUTHBEARER", "SCRAM-SHA-256"]);
             assert_eq!(mechanisms(&[stored]), ["SCRAM-SHA-256"]);
         }

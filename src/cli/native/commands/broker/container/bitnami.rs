@@ -2,7 +2,9 @@
 
 pub(super) mod clients;
 pub(super) mod sasl;
+pub(super) mod stored;
 mod tls;
+pub(super) mod users;
 
 use std::path::{Path, PathBuf};
 

@@ -1,10 +1,10 @@
 //! The defaults of a node in a container.
 
-use super::listeners::entries;
+use super::listeners::{self, entries};
 use super::variables::variable_name;
 use crate::commands::storage::format::names_other_controllers;
 use crate::error::CliError;
-use logbus_config::{BrokerConfig, Role};
+use logbus_config::{BrokerConfig, Role, SecurityProtocol};
 use logbus_model::Properties;
 
 const CONTROLLER_PORT: u16 = 9093;
@@ -101,14 +101,22 @@ fn complete_single_node(properties: &mut Properties) {
         properties.set("listeners", "PLAINTEXT://:9092");
         set_default(properties, "advertised.listeners", "PLAINTEXT://localhost:9092");
     }
-    add_controller_entry(properties, "listener.security.protocol.map", "CONTROLLER:PLAINTEXT");
+    if !is_secured(properties) {
+        add_controller_entry(properties, "listener.security.protocol.map", "CONTROLLER:PLAINTEXT");
+    }
     for name in ONE_REPLICA {
         set_default(properties, name, "1");
     }
 }
 
 /// Adds the controller listener of a single node, also after a script has replaced the listeners of the effective file.
+///
+/// A secured node gets none, because it would be open to every local user. Its broker calls the controller directly.
 fn add_local_controller(properties: &mut Properties) {
+    if is_secured(properties) {
+        return;
+    }
+
     let voter = format!("{}@localhost:", node_id(properties));
     let port = properties.get("controller.quorum.voters").and_then(|voters| voters.strip_prefix(&voter));
     let Some(port) = port.and_then(|port| port.parse::<u16>().ok()) else { return };
@@ -118,6 +126,27 @@ fn add_local_controller(properties: &mut Properties) {
         add_controller_entry(properties, "listeners", &format!("CONTROLLER://localhost:{port}"));
         add_controller_entry(properties, "listener.security.protocol.map", "CONTROLLER:PLAINTEXT");
     }
+}
+
+fn is_secured(properties: &Properties) -> bool {
+    listeners::of(properties).iter().any(|listener| listener.protocol != SecurityProtocol::Plaintext)
+}
+
+/// Returns whether the configuration is that of a combined node that names no other controller.
+pub(super) fn is_single_node(properties: &Properties) -> bool {
+    let has_role = |name| entries(properties, "process.roles").any(|role| role == name);
+    let is_combined = !properties.contains("process.roles") || (has_role("broker") && has_role("controller"));
+
+    let own_voter = format!("{}@", node_id(properties));
+    let is_only_voter = entries(properties, "controller.quorum.voters").all(|voter| voter.starts_with(&own_voter));
+
+    let is_own_address = |address: &str| {
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let is_advertised = entries(properties, "advertised.listeners").any(|own| own.contains(&format!("//{host}:")));
+        is_advertised || matches!(host, "localhost" | "127.0.0.1")
+    };
+    let servers: Vec<&str> = entries(properties, "controller.quorum.bootstrap.servers").collect();
+    is_combined && is_only_voter && servers.len() <= 1 && servers.into_iter().all(is_own_address)
 }
 
 /// Returns the controller listener's port, or else the first free one from 9093. Testcontainers gives 9093 to clients.
@@ -172,6 +201,29 @@ mod tests {
         assert_eq!(config.controller_quorum_voters(), ["7@localhost:9093"]);
         assert_eq!(config.listeners().len(), 2);
         assert_eq!(config.log_dirs(), [std::path::Path::new("/data")]);
+    }
+
+    #[test]
+    fn a_secured_single_node_gets_no_open_controller_listener() {
+        let mapped = "listeners=A://:1\nlistener.security.protocol.map=A:SSL\ninter.broker.listener.name=A";
+        for text in [mapped, "listeners=SASL_PLAINTEXT://:1"] {
+            assert_eq!(completed(text).unwrap().listeners().len(), 1, "{text}");
+        }
+
+        let mut unmapped = Properties::parse_str(&mapped.replace("A://:1", "A://:1,CONTROLLER://:2"));
+        apply(&mut unmapped).unwrap();
+        let error = BrokerConfig::from_properties(&unmapped).unwrap_err().to_string();
+        assert!(error.contains("listener CONTROLLER has no security protocol"), "{error}");
+    }
+
+    #[test]
+    fn a_single_node_has_both_roles_and_names_no_other_controller() {
+        let is_single = |text: &str| is_single_node(&Properties::parse_str(text));
+        let bootstrap = "advertised.listeners=A://a:1\ncontroller.quorum.bootstrap.servers";
+
+        assert!(is_single("") && is_single("controller.quorum.voters=1@a:2") && is_single(&format!("{bootstrap}=a:2")));
+        assert!(!is_single("process.roles=controller") && !is_single("controller.quorum.voters=1@a:2,2@b:2"));
+        assert!(!is_single(&format!("{bootstrap}=b:2")) && !is_single(&format!("{bootstrap}=a:2,a:3")));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::bitnami::users::{StoredPassword, Users};
 use super::variables::Variables;
 use super::{Files, bitnami, secrets};
 use crate::commands::broker::settings::read;
@@ -39,6 +40,8 @@ pub(super) struct Merged {
     pub(super) properties: Properties,
     /// The SCRAM users of a new cluster, as arguments of `--add-scram`.
     pub(super) scram_credentials: Vec<String>,
+    /// The users that must not keep a stored default password.
+    pub(super) stored_passwords: Vec<StoredPassword>,
     pub(super) warnings: Vec<String>,
     pub(super) has_bitnami_file: bool,
     /// The configs that only variables set, if a mounted file has replaced the variables.
@@ -122,6 +125,7 @@ pub(super) fn merge(source: Source, variables: &Variables) -> Result<Merged, Cli
     }
 
     let mut scram_credentials = Vec::new();
+    let mut stored_passwords = Vec::new();
     if bitnami::is_used(variables) {
         if !is_complete {
             bitnami::apply_defaults(variables, &bitnami::Directories::of(variables), &mut properties)?;
@@ -130,6 +134,10 @@ pub(super) fn merge(source: Source, variables: &Variables) -> Result<Merged, Cli
         // The default user must not be added to those of a mounted file.
         if !has_bitnami_file || variables.get("KAFKA_CLIENT_USERS").is_some() {
             scram_credentials = bitnami::sasl::scram_credentials(variables, &properties)?;
+
+            let users = Users::of(variables, &properties);
+            stored_passwords = users.stored_passwords();
+            warnings.extend(users.missing_clients_warning().map(str::to_owned));
         }
         warnings.extend(bitnami::sasl::default_password_warning(&properties, &scram_credentials).map(str::to_owned));
         warnings.extend(bitnami::unmapped_warning(variables));
@@ -139,7 +147,7 @@ pub(super) fn merge(source: Source, variables: &Variables) -> Result<Merged, Cli
     }
     warnings.extend(bitnami::check_unused(variables, &properties)?);
 
-    Ok(Merged { file: path, properties, scram_credentials, warnings, has_bitnami_file, left_out })
+    Ok(Merged { file: path, properties, scram_credentials, stored_passwords, warnings, has_bitnami_file, left_out })
 }
 
 /// Returns a warning that names the settings of the variables that the file has replaced or left out.

@@ -8,6 +8,7 @@ use tracing::warn;
 
 use super::super::listeners;
 use super::super::variables::Variables;
+use super::users::Users;
 use super::{CONFIG_DIRECTORY, sasl};
 use crate::error::CliError;
 use logbus_model::Properties;
@@ -28,7 +29,10 @@ pub(in super::super) fn write(variables: &Variables, node: &Properties) -> Resul
         if path.exists()
             && let Err(error) = append_missing(&path, settings)
         {
-            warn!("cannot add the client settings to {}: {error}; make it writable if a tool uses it", path.display());
+            warn!(
+                "cannot add the client settings to {}: {error}; if a tool uses it, make it writable and close it to other users",
+                path.display()
+            );
         }
     }
     Ok(())
@@ -57,7 +61,9 @@ fn settings(variables: &Variables, node: &Properties) -> Result<Properties, CliE
     let strongest = ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"].into_iter().find(is_enabled);
     if let Some(mechanism) = variables.get("KAFKA_CLIENT_SASL_MECHANISM").or(strongest) {
         settings.set("sasl.mechanism", mechanism);
-        if let Some(config) = sasl::jaas_config(mechanism, sasl::client_users(variables)?.first().copied(), &[]) {
+        if let Some(user) = Users::of(variables, node).clients()?.first()
+            && let Some(config) = sasl::jaas_config(mechanism, Some(user), &[])
+        {
             settings.set("sasl.jaas.config", &config);
         }
     }
@@ -72,7 +78,11 @@ fn append_missing(path: &Path, mut settings: Properties) -> io::Result<()> {
     if settings.is_empty() {
         return Ok(());
     }
-    write!(fs::File::options().append(true).open(path)?, "\n{}", settings.to_text())
+
+    let mut file = fs::File::options().append(true).open(path)?;
+    // The settings include passwords.
+    logbus_platform::permissions::close_to_others(&file)?;
+    write!(file, "\n{}", settings.to_text())
 }
 
 #[cfg(test)]
