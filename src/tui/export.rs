@@ -2,9 +2,8 @@
 //!
 //! The clipboard is set through the terminal (OSC 52), which also works over SSH.
 
-use std::fs::OpenOptions;
+use std::fs::File;
 use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 
 use super::dialog::Dialog;
 use super::keys::{Action, action};
@@ -131,9 +130,9 @@ fn without_controls(json: &str) -> String {
     safe
 }
 
-/// Creates a file that only the user can read, and leaves none if that fails.
+/// Creates a file, and leaves none if that fails.
 fn save(name: &str, text: &str) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(name)?;
+    let mut file = File::create_new(name)?;
     file.write_all(text.as_bytes()).inspect_err(|_| drop(std::fs::remove_file(name)))
 }
 

@@ -35,6 +35,7 @@ mod metrics;
 mod mirror_maker;
 mod newer_kafka;
 mod output_formats;
+mod private_files;
 mod produce;
 mod profiles;
 mod questions;

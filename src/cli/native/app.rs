@@ -18,6 +18,7 @@ use super::error::{CliError, Exit};
 use super::usage::{self, Parsed};
 use super::{change, examples, kafka, nearest, overview, watch};
 use logbus_cli_common::run_future::with_one_runtime;
+use logbus_platform::permissions::{Readers, set_readers};
 
 const WELCOME: &str = "\
 logbus: a Kafka-compatible broker and the operator's toolbox, in one binary
@@ -185,7 +186,21 @@ enum Command {
 }
 
 impl Command {
+    /// Returns who may read the files that the command creates.
+    const fn readers(&self) -> Readers {
+        match self {
+            Command::Broker(_)
+            | Command::Cluster(cluster::Verb::Start(_))
+            | Command::Storage(storage::Verb::Format(_)) => Readers::Group,
+            // An offline repair gives its files the owner and mode of the broker's, also when root runs it.
+            Command::DumpLog(_) | Command::Storage(storage::Verb::SetAside(_)) => Readers::UsersChoice,
+            Command::Links(_) | Command::Man(_) => Readers::UsersChoice,
+            _ => Readers::Owner,
+        }
+    }
+
     fn run(self) -> Result<Exit, CliError> {
+        set_readers(self.readers());
         match self {
             Command::Demo(args) => args.run(),
             Command::Broker(broker) => broker.run(),
@@ -253,6 +268,8 @@ pub fn command() -> clap::Command {
 
 /// Runs the command line and returns the exit code. The program name or the first argument may name a Kafka tool.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
+    set_readers(Readers::Owner);
+
     let mut args: Vec<OsString> = args.into_iter().collect();
     args.iter_mut().skip(1).take(1).filter(|word| *word == "version").for_each(|word| *word = "--version".into());
     // A tool may connect to a thousand brokers. If it runs out of files after all, that error names the cause.
@@ -269,7 +286,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         return complete::run(&args[2..]);
     }
     if let Some(broker) = parse_broker(&args) {
-        return broker.run().map_or_else(|e| usage::report("logbus broker", e), ExitCode::from);
+        return Command::Broker(broker).run().map_or_else(|e| usage::report("logbus broker", e), ExitCode::from);
     }
     let mut definition = command();
     let Parsed { matches, path } = match usage::parse(&mut definition, &args) {

@@ -1,5 +1,6 @@
 //! The formats of the small files in a log directory, and atomic file replacement.
 
+mod access;
 mod atomic;
 mod checkpoint;
 mod clean_shutdown;
@@ -11,6 +12,8 @@ mod partition_metadata;
 mod reserve;
 mod written;
 
+pub use access::close_log_dir;
+pub(crate) use access::hand_over_from_root;
 pub(crate) use atomic::replace_unsynced;
 use atomic::write_over_unsynced;
 pub use atomic::{sync_dir, write_atomically, write_over};

@@ -66,6 +66,11 @@ impl SegmentName {
     }
 }
 
+/// Returns whether `name` is that of a topic's directory, which is `TOPIC-ID`.
+pub(crate) fn is_topic_directory(name: &str) -> bool {
+    split_id(name).is_some()
+}
+
 /// Splits `TEXT-ID`. Both parts may contain dashes.
 fn split_id(text: &str) -> Option<(&str, Uuid)> {
     let (head, id) = text.split_at_checked(text.len().checked_sub(ID_LEN)?)?;

@@ -6,6 +6,7 @@ use crate::keys::{self, CustomLocation, ObjectKind, SegmentName};
 use crate::reader::SegmentObjects;
 use crate::upload::SegmentUpload;
 use logbus_bucket::{Bucket, BucketError, BucketOptions, Object};
+use logbus_platform::permissions::{StillOpen, close_directory};
 use logbus_removal::DeleteCause;
 use logbus_removal::remote::{ObjectStore, Permit, delete_object, delete_objects};
 use logbus_tiering::{RemotePartition, RemoteSegment};
@@ -85,6 +86,15 @@ impl SegmentStore {
             return Ok(self);
         }
         Ok(SegmentStore { root: Some(Bucket::open(&self.root_url().parse()?, options)?), ..self })
+    }
+
+    /// Closes the segments to the other users of this machine, if the bucket is a directory. This blocks.
+    ///
+    /// # Errors
+    /// The first path that stays open. A missing directory is no error here, because every request reports it.
+    pub fn close_to_others(&self) -> Result<(), StillOpen> {
+        let Some(root) = self.bucket.url().local_path().filter(|root| root.is_dir()) else { return Ok(()) };
+        close_directory(&root, &|name, is_dir| is_dir && keys::is_topic_directory(name))
     }
 
     /// Returns the URL of the segment's `.log` object.

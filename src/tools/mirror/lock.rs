@@ -1,8 +1,9 @@
 //! Keeps two processes from using one `--state` or `--group`, with which both would send the same records.
 
 use std::ffi::OsString;
-use std::fs::{File, TryLockError};
+use std::fs::{File, Permissions, TryLockError};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::{Result, blocked};
@@ -56,8 +57,9 @@ impl StateLock {
         (&job.source.config().bootstrap, group, &job.from).hash(&mut hasher);
         let path = std::env::temp_dir().join(format!("logbus-group-{:016x}.lock", hasher.finish()));
 
-        // Another user's file can be locked, but not written.
-        let Ok(file) = File::create_new(&path).or_else(|_| File::open(&path)) else { return Ok(None) };
+        // The file is empty, and other users must be able to open it for their lock.
+        let created = File::create_new(&path).inspect(|file| _ = file.set_permissions(Permissions::from_mode(0o644)));
+        let Ok(file) = created.or_else(|_| File::open(&path)) else { return Ok(None) };
         match file.try_lock() {
             Ok(()) => Ok(Some(StateLock { path, _file: file })),
             Err(TryLockError::Error(_)) => Ok(None),

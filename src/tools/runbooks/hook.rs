@@ -3,12 +3,13 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ExitStatus, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use logbus_model::format;
+use logbus_platform::permissions::user_command;
 
 /// Interval between checks of whether the command has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -60,7 +61,7 @@ impl Hook {
     ///
     /// Dropping the future leaves the command running, because half of a restart is worse than all of it.
     pub(crate) async fn run(&self, variables: &[(&str, &str)], timeout: Duration) -> Result<(), HookError> {
-        let mut command = Command::new("sh");
+        let mut command = user_command("sh");
         command.arg("-c").arg(&self.command).envs(variables.iter().copied());
         command.stdin(Stdio::null()).stdout(io::stderr());
         // Only the terminal's foreground process group can prompt for a password, as ssh and sudo do.

@@ -8,9 +8,10 @@ use super::zookeeper::refuse_zookeeper_mode;
 use crate::runtime::cluster::quorum::QuorumSettings;
 use crate::runtime::storage::log_dirs::{LogDirError, LogDirs, refuse_compacted_tiers, refuse_tiered_topics};
 use logbus_config::BrokerConfig;
-use logbus_log::files::{MetaProperties, discard_unsynced_after_failure, free_space_for_startup};
+use logbus_log::files::{MetaProperties, close_log_dir, discard_unsynced_after_failure, free_space_for_startup};
 use logbus_log::set_max_open_files;
 use logbus_model::Uuid;
+use logbus_platform::permissions::StillOpen;
 use logbus_segment_objects::StorageSetup;
 
 /// Returns the quorum settings with the IDs from `meta.properties`, and refuses directories that logbus cannot serve.
@@ -35,12 +36,20 @@ fn check_tiered_storage(config: &BrokerConfig) -> Result<(), String> {
     Ok(())
 }
 
-/// Locks and lists the log directories.
+/// Closes the log directories to other users, and locks and lists them.
 pub(super) fn open(config: &BrokerConfig, cluster_id: &str) -> Result<LogDirs, LogDirError> {
     // The other half is for connections.
     set_max_open_files(file_limit() / 2);
+
     let metadata_dir = config.metadata_log_dir();
-    let dirs = LogDirs::open_keeping_markers(&config.log_dirs(), &metadata_dir, config.node_id(), cluster_id)?;
+    let log_dirs = config.log_dirs();
+    for dir in log_dirs.iter().chain(Some(&metadata_dir).filter(|dir| !log_dirs.contains(dir))) {
+        if let Err(StillOpen { path, error }) = close_log_dir(dir) {
+            warn!(path = %path.display(), %error, "cannot close existing data to other users; run `chmod -R o-rwx` on it as its owner");
+        }
+    }
+
+    let dirs = LogDirs::open_keeping_markers(&log_dirs, &metadata_dir, config.node_id(), cluster_id)?;
     // The metadata directory may be separate from the log directories.
     free_space_for_startup(&metadata_dir);
     discard_unsynced_after_failure(&metadata_dir)?;

@@ -11,6 +11,7 @@ use crate::tool::{Grammar, Tool};
 use logbus_kafka_common::grammar::jopt::{Opt, Type, parse};
 use logbus_kafka_common::grammar::usage::{KAFKA_VERSION, Stop, Streams, key_values, log4j};
 use logbus_kafka_common::report;
+use logbus_platform::permissions::{Readers, set_readers};
 
 /// `kafka-server-start`.
 pub(crate) const TOOL: Tool = Tool {
@@ -39,6 +40,9 @@ const SCRIPT: &str = "kafka-server-start";
 
 /// Runs the tool. Replaces this process with the broker, or starts the broker in the background.
 fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+    // The broker restricts its own files. The output of `-daemon` is like that of a shell's redirection.
+    set_readers(Readers::UsersChoice);
+
     match args.split_first() {
         None => {
             let called = std::env::args().next().filter(|word| word.contains(SCRIPT));

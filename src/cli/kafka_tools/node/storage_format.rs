@@ -18,6 +18,7 @@ use logbus_ops::features::{
     self, KRAFT_VERSION, LATEST_METADATA_VERSION, METADATA_VERSION, metadata_version_level, metadata_version_name,
     unknown_metadata_version,
 };
+use logbus_platform::permissions::{Readers, set_readers};
 use logbus_wire::records::metadata::{FeatureLevelRecord, MetadataRecord};
 
 /// `IBP_3_5_IV2`, the first metadata version with SCRAM credential records.
@@ -84,6 +85,8 @@ pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Writ
     if standalone && !metadata_dir.join(META_PROPERTIES_FILE).exists() {
         run_future(logbus_client::node::refuse_second_quorum(config, request.cluster_id))?.map_err(Stop::Failure)?;
     }
+
+    set_readers(Readers::Group);
     let mut report =
         format_with_voters(&request, &voters, &mut Uuid::random).map_err(|error| format_failure(&error, &request))?;
     report::set_kind(report::ACTIONS);

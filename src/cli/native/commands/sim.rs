@@ -89,8 +89,8 @@ impl Args {
             last = Some(history);
         }
         if let (Some(file), Some(history)) = (&self.history, last) {
-            let written =
-                std::fs::File::create(file).map(std::io::BufWriter::new).and_then(|mut f| history.write(&mut f));
+            let created = logbus_platform::permissions::create_private(file);
+            let written = created.map(std::io::BufWriter::new).and_then(|mut f| history.write(&mut f));
             written.map_err(|e| CliError::file("write", file, &e))?;
         }
         match self.output {

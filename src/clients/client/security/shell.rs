@@ -42,7 +42,7 @@ impl Running {
         watchdog.args(["-c", WATCHDOG]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         // A signal to our process group must not end the watchdog.
         let mut watchdog = watchdog.process_group(0).spawn()?;
-        let mut shell = Command::new("sh");
+        let mut shell = logbus_platform::permissions::user_command("sh");
         shell.arg("-c").arg(command).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // Only the terminal's foreground process group can prompt for a code.
         if File::open("/dev/tty").is_err() {

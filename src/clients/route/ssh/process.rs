@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Read};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -70,7 +70,7 @@ impl SshProcess {
         let directory = std::env::temp_dir().join(format!("logbus-ssh-{}", Uuid::random()));
         let created = DirBuilder::new().mode(0o700).create(&directory);
         created.map_err(|error| format!("cannot create {}: {}", directory.display(), io_error_text(&error)))?;
-        let mut command = Command::new("/bin/sh");
+        let mut command = logbus_platform::permissions::user_command("/bin/sh");
         command.args(["-c", SUPERVISOR, "sh"]).arg(&directory).args(["-N", "-D"]).arg(directory.join("socks"));
         let batch_mode = (prompts == Prompts::Forbidden).then_some("BatchMode=yes");
         command.args(OPTIONS.into_iter().chain(batch_mode).flat_map(|option| ["-o", option]));

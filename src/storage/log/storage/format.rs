@@ -8,8 +8,9 @@ use bytes::Bytes;
 use super::checkpoint::{CheckpointName, CheckpointWriter, CommitCheckpoint};
 use crate::LogError;
 use crate::error::IoContext;
-use crate::files::{MetaProperties, sync_dir};
+use crate::files::{META_PROPERTIES_FILE, MetaProperties, hand_over_from_root, sync_dir};
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid};
+use logbus_platform::permissions::create_shared_dirs;
 use logbus_wire::batch::ControlRecordType;
 use logbus_wire::records::control::KRaftVersionRecord;
 use logbus_wire::records::voters::{Endpoint, KRaftVersionFeature, Voter, VotersRecord};
@@ -149,13 +150,20 @@ fn format_directories(
             Some(_) => return Err(FormatError::AlreadyFormatted(dir.to_owned())),
         }
     }
+
     for dir in fresh {
+        // If root formats for the broker's user, that user must still be able to reach the directory.
+        dir.parent().map_or(Ok(()), create_shared_dirs).at("create", dir)?;
         fs::create_dir_all(dir).at("create", dir)?;
+
+        let mut created = vec![dir.join(META_PROPERTIES_FILE)];
         let own = voters.iter().find(|voter| voter.id == request.node_id.get() && dir == request.metadata_dir);
         let id = own.map_or_else(&mut *new_id, |voter| voter.directory_id);
         if dir == request.metadata_dir {
             format_metadata(request, dir, id, voters)?;
+            created.extend([dir.join(METADATA_DIR).join(FIRST_CHECKPOINT.file_name()), dir.join(METADATA_DIR)]);
         }
+
         let properties = MetaProperties {
             cluster_id: request.cluster_id.to_owned(),
             node_id: request.node_id,
@@ -163,6 +171,7 @@ fn format_directories(
             other: Vec::new(),
         };
         properties.write(dir)?;
+        hand_over_from_root(dir, &created)?;
         report.formatted.push((dir.to_owned(), id));
     }
     Ok(report)

@@ -1,8 +1,7 @@
 //! Stores the recent changes, one JSON file each.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -262,7 +261,7 @@ fn publish(path: &Path, entry: &Entry) -> io::Result<()> {
 
 fn write_new(path: &Path, entry: &Entry) -> io::Result<()> {
     let text = serde_json::to_vec(entry)?;
-    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?.write_all(&text)
+    File::create_new(path)?.write_all(&text)
 }
 
 #[cfg(test)]

@@ -52,6 +52,9 @@ pub struct Started {
 /// Starts a node from `binary` in its own process group, so that it outlives the command and Ctrl-C in the terminal
 /// does not reach it.
 pub fn spawn(node: &Node, binary: &Path) -> Result<Started, LocalError> {
+    // The config of an older cluster may be world-readable. The node itself reports any data that stays open.
+    let _ = logbus_platform::permissions::close_directory(&node.dir, &|_, _| true);
+
     let log_path = node.log();
     let log = OpenOptions::new().create(true).append(true).open(&log_path).at("open", &log_path)?;
     let ready_path = node.ready_path();

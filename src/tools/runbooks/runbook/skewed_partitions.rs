@@ -124,7 +124,8 @@ impl SkewedPartitions {
                 &preview.output.plan.changes().map(|m| (m.at(), m.to.clone())).collect(),
                 &file::LogDirs::new(),
             ) + "\n";
-            std::fs::write(path, text).map_err(|error| ActionError::file("write", path, &error))?;
+            logbus_platform::permissions::write_private(path, text)
+                .map_err(|error| ActionError::file("write", path, &error))?;
         }
         let step = format!("move the replicas, throttled to {}/s", format::size(self.throttle));
         if let Some(execution) = run.apply(step, preview).await?.and_then(|started| started.execution) {

@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek as _, SeekFrom, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use super::damage::RecordReader;
@@ -254,7 +253,7 @@ fn spool_to(directory: &Path, name: &str, input: &mut File, on_progress: OnProgr
         OpsError::blocked(message, "use --spool-dir to choose a directory with space for the whole stream")
     };
     let path = directory.join(format!("logbus-restore-{}", uuid::Uuid::new_v4()));
-    let mut copy = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path).map_err(failed)?;
+    let mut copy = File::create_new(&path).map_err(failed)?;
     fs::remove_file(&path).map_err(failed)?;
     let (mut buffer, mut copied) = (vec![0; 1 << 20], 0);
     loop {

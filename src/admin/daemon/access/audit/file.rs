@@ -21,7 +21,10 @@ impl AuditFile {
 }
 
 fn append_to(path: &Path) -> io::Result<File> {
-    OpenOptions::new().append(true).create(true).mode(0o600).open(path)
+    let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
+    // If another user has created the file, its mode is that user's choice.
+    let _ = logbus_platform::permissions::close_to_others(&file);
+    Ok(file)
 }
 
 impl AuditSink for AuditFile {

@@ -55,6 +55,7 @@ use crate::runtime::partitions::partition::Partition;
 use logbus_bucket::Bucket;
 use logbus_config::{BrokerConfig, Value};
 use logbus_model::{ErrorCode, Offset, TimestampMs, Uuid};
+use logbus_platform::permissions::StillOpen;
 use logbus_remote_reader::RemoteReader;
 use logbus_segment_objects::{ObjectError, SegmentStore, StorageConfig};
 use logbus_state::metadata::{ConfigKind, MetadataUpdate};
@@ -188,6 +189,14 @@ impl Tiering {
         self.tasks.spawn(Arc::clone(self).run_rounds());
         self.tasks.spawn(Arc::clone(self).remove_deleted_topics());
         self.tasks.spawn(Arc::clone(self).run_audits());
+
+        // A mount that hangs must not delay the start.
+        let store = self.store.clone();
+        self.tasks.spawn(async move {
+            if let Ok(Err(StillOpen { path, error })) = logbus_tasks::spawn_blocking(move || store.close_to_others()).await {
+                tracing::warn!(path = %path.display(), %error, "cannot close existing remote segments to other users; run `chmod -R o-rwx` on it as its owner");
+            }
+        });
     }
 
     /// Stops the tasks and saves the catalog. No task uses a log afterwards. This blocks.

@@ -1,8 +1,6 @@
 //! The daemon's clusters, from the command line or the config file.
 
 use std::collections::BTreeMap;
-use std::fs::DirBuilder;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -350,7 +348,7 @@ fn check_names(clusters: &[ClusterConfig]) -> Result<(), CliError> {
 /// Creates the data directory, and gives each cluster a history file in it. The default directory is optional, so that
 /// the daemon also starts on a read-only file system.
 pub(super) fn keep_history(clusters: &mut [ClusterConfig], chosen: Option<PathBuf>) -> Result<(), CliError> {
-    let create = |dir: PathBuf| match DirBuilder::new().recursive(true).mode(0o700).create(&dir) {
+    let create = |dir: PathBuf| match std::fs::create_dir_all(&dir) {
         Ok(()) => Ok(dir),
         Err(error) => Err((dir, error)),
     };

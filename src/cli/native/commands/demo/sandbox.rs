@@ -1,9 +1,9 @@
 //! The temporary directory of the demo, and the commands that run in it. They see none of the user's profiles or
 //! variables, and leave no file outside it.
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -71,7 +71,7 @@ impl Sandbox {
 
         let name = format!("logbus-demo-{}-{}", std::process::id(), TimestampMs::now().0);
         let dir = std::path::absolute(std::env::temp_dir().join(name))?;
-        DirBuilder::new().mode(0o700).create(&dir).map_err(|e| CliError::file("create", &dir, &e))?;
+        fs::create_dir(&dir).map_err(|e| CliError::file("create", &dir, &e))?;
 
         let lease = Some(Lease::create(&dir)?);
         let runtime = runtime.handle().clone();

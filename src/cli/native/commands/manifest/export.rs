@@ -111,7 +111,8 @@ impl Args {
         if self.out == Path::new("-") {
             print_out(&text)?;
         } else {
-            std::fs::write(&self.out, text).map_err(|e| CliError::file("write", &self.out, &e))?;
+            logbus_platform::permissions::write_private(&self.out, text)
+                .map_err(|e| CliError::file("write", &self.out, &e))?;
             note!("next: {}", SuggestedCommand::new("plan").option("-f", self.out.display()));
         }
         let mut reporter = Reporter::new(&Output::default());

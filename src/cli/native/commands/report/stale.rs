@@ -59,7 +59,7 @@ impl Args {
         let found = reporter.take(report);
 
         if let Some(path) = &self.script {
-            std::fs::write(path, script(&found, older, &self.connect.script_options()?))
+            logbus_platform::permissions::write_private(path, script(&found, older, &self.connect.script_options()?))
                 .map_err(|e| CliError::file("write", path, &e))?;
             note!("wrote {}: review it before you run it", path.display());
             let disabled = found.iter().filter(|item| caveat(item).is_some() || lacks_age(item)).count();

@@ -74,7 +74,8 @@ impl ExportArgs {
         if self.out == Path::new("-") {
             print_out(&json)?;
         } else {
-            std::fs::write(&self.out, json).map_err(|error| CliError::file("write", &self.out, &error))?;
+            logbus_platform::permissions::write_private(&self.out, json)
+                .map_err(|error| CliError::file("write", &self.out, &error))?;
         }
 
         warn_of_unparsable(&backup);

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::ops::ControlFlow;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -119,10 +118,10 @@ fn history_path() -> Option<PathBuf> {
     Some(state.join("logbus/sql_history"))
 }
 
-/// Appends an entry as one line of JSON. Only the user can read the file, because statements can contain data.
+/// Appends an entry as one line of JSON.
 fn append_history(path: &Path, entry: &str) -> io::Result<()> {
     path.parent().map(fs::create_dir_all).transpose()?;
-    let mut file = OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
+    let mut file = OpenOptions::new().create(true).append(true).open(path)?;
     file.write_all(format!("{}\n", serde_json::Value::from(entry)).as_bytes())
 }
 

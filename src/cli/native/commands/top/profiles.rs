@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 
 use crate::error::CliError;
 use logbus_machine::profiles::Profiles;
+use logbus_platform::permissions::{Readers, set_readers};
 use logbus_settings::Color;
 
 /// The variables that name a service of the first cluster.
@@ -43,6 +44,8 @@ impl ProfileSwitch {
         let Some(next) = self.next.get() else { return Ok(()) };
         let mut top = Command::new(logbus_platform::process::executable()?);
         top.arg0("logbus").arg("top").arg(format!("--profile={next}")).args(options);
+        // The new process takes the umask that it starts with for the user's.
+        set_readers(Readers::UsersChoice);
         let error = SERVICE_VARIABLES.iter().fold(&mut top, Command::env_remove).exec();
         Err(CliError::failed(format!("cannot start top on profile {next}: {error}")))
     }

@@ -1,10 +1,9 @@
 //! A backup in a directory. The operating system releases its lock when the writer exits.
 
 use std::fmt;
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, IoSlice, Read, Write};
 use std::num::NonZeroU64;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -41,8 +40,7 @@ impl Place for Directory {
     }
 
     fn prepare(&self) -> Result<()> {
-        // The files hold records that ACLs protect in the cluster.
-        DirBuilder::new().recursive(true).mode(0o700).create(&self.0).map_err(|e| self.write_error(&e))
+        fs::create_dir_all(&self.0).map_err(|e| self.write_error(&e))
     }
 
     fn list(&self) -> Result<Listing> {

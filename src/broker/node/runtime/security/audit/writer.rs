@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Weak;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -54,8 +54,10 @@ impl Target {
 }
 
 fn open(path: &Path) -> io::Result<File> {
-    // The audit log reveals ACLs, so it must not be world-readable.
-    OpenOptions::new().append(true).create(true).mode(0o640).open(path)
+    let file = OpenOptions::new().append(true).create(true).open(path)?;
+    // The audit log reveals ACLs. If another user has created the file, its mode is that user's choice.
+    let _ = logbus_platform::permissions::close_to_others(&file);
+    Ok(file)
 }
 
 /// The state of the writer thread.

@@ -84,7 +84,8 @@ impl Args {
             }
             Some(path) => {
                 impact::show(&plan, None, &self.output)?;
-                std::fs::write(path, text).map_err(|e| CliError::file("write", path, &e))?;
+                logbus_platform::permissions::write_private(path, text)
+                    .map_err(|e| CliError::file("write", path, &e))?;
                 if !plan.moves.is_empty() {
                     let apply = SuggestedCommand::new("partitions reassign apply").arg(path.display());
                     note!("next: {}", apply.flag("--throttle 50MB"));
@@ -123,7 +124,7 @@ impl Args {
         };
 
         if let Some(path) = &self.save_snapshot {
-            let write = || std::fs::write(path, serde_json::to_vec(&snapshot)?);
+            let write = || logbus_platform::permissions::write_private(path, serde_json::to_vec(&snapshot)?);
             write().map_err(|error| CliError::file("write", path, &error))?;
         }
         Ok(logbus_planner::plan(&snapshot, &goal, &constraints.limits).map_err(blocked)?)
