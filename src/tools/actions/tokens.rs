@@ -74,6 +74,15 @@ pub struct ChangeExpiry {
     pub period_ms: i64,
 }
 
+/// The result of [`ChangeExpiry`].
+#[derive(Debug, Default)]
+pub struct Expiry {
+    /// The token's ID, if the caller may describe the token.
+    pub token_id: Option<String>,
+    /// The new expiry time, after a run.
+    pub expires_ms: Option<i64>,
+}
+
 /// A request that changes an expiry time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExpiryChange {
@@ -107,8 +116,7 @@ impl ChangeExpiry {
 
 impl Action for ChangeExpiry {
     type Plan = ();
-    /// The new expiry time, after a run.
-    type Output = Option<i64>;
+    type Output = Expiry;
 
     fn title(&self) -> String {
         format!("{} a token", self.change.verb())
@@ -137,10 +145,10 @@ impl Action for ChangeExpiry {
     async fn preview(&self, context: &Context, (): &()) -> Result<(Report, Self::Output)> {
         let Token { token_id, owner, .. } = self.token(&context.cluster).await?.ok_or_else(|| {
             ActionError::failed("no token has this HMAC, or you are not authorized to see it")
-                .with_hint("run `logbus tokens list` to see the available tokens")
+                .with_hint("run `logbus tokens list --show-secrets` to see the available tokens")
         })?;
         let report = Report::new(format!("would {} token {token_id} of {owner}", self.change.verb()));
-        Ok((Report { risk: self.worst_risk(), ..report }, None))
+        Ok((Report { risk: self.worst_risk(), ..report }, Expiry { token_id: Some(token_id), expires_ms: None }))
     }
 
     async fn run(&self, Context { cluster, .. }: &Context, (): &()) -> Result<(Report, Self::Output)> {
@@ -150,9 +158,10 @@ impl Action for ChangeExpiry {
             ExpiryChange::Renew => tokens::renew(cluster, &self.hmac, self.period_ms).await?,
             ExpiryChange::Expire => tokens::expire(cluster, &self.hmac, self.period_ms).await?,
         };
-        let has_changes = before.is_none_or(|token| token.expires_ms != expires_ms);
+        let has_changes = before.as_ref().is_none_or(|token| token.expires_ms != expires_ms);
         let report = Report::new(format!("the token expires {}", display::time(expires_ms)));
-        Ok((Report { has_changes, ..report }, Some(expires_ms)))
+        let expiry = Expiry { token_id: before.map(|token| token.token_id), expires_ms: Some(expires_ms) };
+        Ok((Report { has_changes, ..report }, expiry))
     }
 
     async fn verify(&self, _: &Context, (): &(), _: &Self::Output) -> Result<bool> {

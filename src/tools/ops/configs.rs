@@ -338,14 +338,19 @@ async fn describe_batch(
         let Some(resource) = by_name.get(&(r.resource_type, r.resource_name.as_str())).copied() else { continue };
         let entries = r.configs.into_iter().map(|c| ConfigEntry {
             name: c.name,
-            value: c.value,
+            // Apache Kafka returns no sensitive value, but another implementation or a proxy may.
+            value: c.value.filter(|_| !c.is_sensitive),
             source: Source::from_id(c.config_source),
             sensitive: c.is_sensitive,
             read_only: c.read_only,
             synonyms: c
                 .synonyms
                 .into_iter()
-                .map(|s| Synonym { name: s.name, value: s.value, source: Source::from_id(s.source) })
+                .map(|s| Synonym {
+                    name: s.name,
+                    value: s.value.filter(|_| !c.is_sensitive),
+                    source: Source::from_id(s.source),
+                })
                 .collect(),
         });
         let result = Refusal::check(r.error_code, r.error_message).map(|()| entries.collect());

@@ -41,9 +41,9 @@ fn parse_principal(text: &str) -> Result<Principal, String> {
         .map_err(|_| format!("`{text}` is not a principal: expected TYPE:NAME, such as User:alice"))
 }
 
-fn table(found: &[Token], wide: bool, style: Style) -> Table {
+fn table(found: &[Token], with_hmac: bool, style: Style) -> Table {
     let mut columns = vec!["TOKEN", "OWNER", "REQUESTER", "RENEWERS", "ISSUED", "EXPIRES", "AT THE LATEST"];
-    if wide {
+    if with_hmac {
         columns.push("HMAC");
     }
     let mut table = Table::new(&columns);
@@ -57,7 +57,7 @@ fn table(found: &[Token], wide: bool, style: Style) -> Table {
             style.time(t.expires_ms),
             style.time(t.max_ms),
         ];
-        if wide {
+        if with_hmac {
             row.push(t.hmac.clone());
         }
         table.row(row);

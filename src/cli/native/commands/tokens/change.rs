@@ -9,7 +9,7 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::tokens::{ChangeExpiry, CreateToken, ExpiryChange};
+use logbus_actions::tokens::{ChangeExpiry, CreateToken, Expiry, ExpiryChange};
 use logbus_actions::{Consent, Mode};
 use logbus_model::base64_decode;
 use logbus_ops::tokens::Principal;
@@ -75,14 +75,10 @@ pub(crate) struct ExpireArgs {
 
 /// The HMAC that identifies a token to renew or expire.
 #[derive(Clone, Debug)]
-struct Hmac {
-    text: String,
-    bytes: Vec<u8>,
-}
+struct Hmac(Vec<u8>);
 
 fn parse_hmac(text: &str) -> Result<Hmac, String> {
-    let bytes = base64_decode(text).ok_or_else(|| "not valid base64".to_owned())?;
-    Ok(Hmac { text: text.to_owned(), bytes })
+    base64_decode(text).map(Hmac).ok_or_else(|| "not valid base64".to_owned())
 }
 
 /// Converts a duration to milliseconds. `None` becomes -1, which means the broker's default or, for expiry,
@@ -131,9 +127,9 @@ impl Hmac {
         output: &Output,
     ) -> Result<Exit, CliError> {
         let mut actions = Actions::new(output, change.verb(), "token", mode == Mode::Preview)?;
-        let action = ChangeExpiry { hmac: self.bytes, change, period_ms: millis(period) };
-        let (report, expires_ms) = connect.act(action, mode)?;
-        actions.succeeded_until(&self.text, expires_ms, &report.lines.concat())?;
+        let action = ChangeExpiry { hmac: self.0, change, period_ms: millis(period) };
+        let (report, Expiry { token_id, expires_ms }) = connect.act(action, mode)?;
+        actions.succeeded_until(token_id.as_deref().unwrap_or("(unknown)"), expires_ms, &report.lines.concat())?;
         print_notes(&report);
         actions.finish(&format!("leave out --dry-run to {} it", change.verb()))
     }

@@ -1,5 +1,7 @@
 //! `logbus tokens list`.
 
+use serde_json::json;
+
 use super::{parse_principal, table};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
@@ -13,6 +15,9 @@ pub(crate) struct Args {
     /// Only list tokens of this owner, as User:name; may be repeated
     #[arg(long = "owner", value_name = "PRINCIPAL", value_parser = parse_principal)]
     owners: Vec<Principal>,
+    /// Also print each token's HMAC, which is its password
+    #[arg(long)]
+    show_secrets: bool,
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
@@ -27,7 +32,15 @@ impl Args {
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let owners = self.owners;
         let found = self.connect.run(|cluster| async move { tokens::describe(&cluster, &owners).await })?;
+
+        let mut document = json!(found);
+        if !self.show_secrets {
+            for token in document.as_array_mut().into_iter().flatten().filter_map(|token| token.as_object_mut()) {
+                token.shift_remove("hmac");
+            }
+        }
+
         let names = || found.iter().map(|t| t.token_id.clone()).collect();
-        reporter.show("tokens", &found, names, |wide, style| table(&found, wide, style))
+        reporter.show("tokens", &document, names, |_, style| table(&found, self.show_secrets, style))
     }
 }
