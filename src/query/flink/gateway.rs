@@ -34,7 +34,7 @@ impl Gateway {
     /// Creates a client. A user and password in the URL are sent as basic authentication, for a proxy.
     ///
     /// # Errors
-    /// If the URL is invalid.
+    /// If the URL is invalid, or if its password would cross the network unencrypted.
     pub fn new(url: &str, runtime: &Handle, timeout: Duration) -> Result<Gateway> {
         let invalid = |why| ClientError::Config(format!("invalid URL for the Flink SQL Gateway: {why}"));
         let mut url = parse_url(url).map_err(invalid)?;
@@ -42,10 +42,16 @@ impl Gateway {
         let user_info = user_info.map(|text| percent_encoding::percent_decode_str(&text).collect::<Vec<u8>>());
         // These fail only for a URL without a host.
         let _ = (url.set_password(None), url.set_username(""));
+
         let mut server = Server::new(&url, &Properties::default(), &Properties::default())?;
         server.authorization = user_info.as_deref().map(basic_authorization).transpose()?;
         let is_exposed = url.scheme() == "http" && !is_loopback(url.host_str().unwrap_or_default());
-        Ok(Gateway { servers: Servers::new(vec![server]), runtime: runtime.clone(), timeout, is_exposed })
+        let gateway = Gateway { servers: Servers::new(vec![server]), runtime: runtime.clone(), timeout, is_exposed };
+
+        if user_info.is_some() {
+            gateway.check_can_send("the password in the URL")?;
+        }
+        Ok(gateway)
     }
 
     /// Returns the URL, without credentials.
@@ -53,9 +59,15 @@ impl Gateway {
         self.servers.urls()
     }
 
-    /// Returns whether requests cross the network unencrypted.
-    pub const fn is_exposed(&self) -> bool {
-        self.is_exposed
+    /// Refuses to send `secrets` if requests cross the network unencrypted.
+    pub(crate) fn check_can_send(&self, secrets: &str) -> Result<()> {
+        if !self.is_exposed {
+            return Ok(());
+        }
+        Err(FlinkError::invalid(
+            format!("refusing to send {secrets} to {} unencrypted", self.url()),
+            "use an https URL, or forward the gateway's port to localhost with `ssh -L` or `kubectl port-forward`",
+        ))
     }
 
     pub(crate) fn call<T: DeserializeOwned>(&self, request: &Request) -> Result<T> {
@@ -104,10 +116,8 @@ mod tests {
     fn only_plain_http_to_another_host_is_exposed() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let gateway = |url| Gateway::new(url, runtime.handle(), Duration::ZERO).unwrap();
-        assert!(
-            ["http://localhost:1", "http://127.0.0.2", "http://[::1]"].iter().all(|url| !gateway(url).is_exposed())
-        );
-        let remote = gateway("http://ann:pw@localhost.example");
-        assert!(remote.is_exposed() && remote.url() == "http://localhost.example");
+        assert!(["http://localhost:1", "http://127.0.0.2", "http://[::1]"].iter().all(|url| !gateway(url).is_exposed));
+        let remote = gateway("http://localhost.example");
+        assert!(remote.is_exposed && !gateway("http://ann:pw@localhost").is_exposed);
     }
 }

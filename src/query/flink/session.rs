@@ -56,8 +56,12 @@ impl<'a> Session<'a> {
     /// Opens a session. Its statements fail with [`FlinkError::Interrupted`] once `is_interrupted` is set.
     ///
     /// # Errors
-    /// If the gateway is unreachable.
+    /// If the gateway is unreachable, or if the catalog's credentials would cross the network unencrypted.
     pub fn open(gateway: &'a Gateway, catalog: &'a Catalog<'a>, is_interrupted: &'a AtomicBool) -> Result<Session<'a>> {
+        if catalog.connection.has_secrets() {
+            gateway.check_can_send("the cluster's credentials")?;
+        }
+
         let is_batch = catalog.scan.is_batch;
         let properties = json!({
             "execution.runtime-mode": if is_batch { "batch" } else { "streaming" },

@@ -58,3 +58,21 @@ fn an_unreachable_flink_gateway_is_reported_without_its_password() {
     assert!(result.code == 3 && result.err.contains("cannot reach the Flink SQL Gateway"), "{result:?}");
     assert!(!result.err.contains("s3cret"));
 }
+
+#[test]
+fn credentials_are_not_sent_to_a_remote_gateway_over_plain_http() {
+    let broker = Broker::start();
+    let gateway = TcpListener::bind("127.0.0.1:0").unwrap();
+    // This address is not a loopback address, but a connection to it would reach the listener.
+    let address = format!("0.0.0.0:{}", gateway.local_addr().unwrap().port());
+
+    for (configs, login, arguments) in
+        [("ssl.key.password=s3cret", "", "SELECT 1"), ("", "ann:s3cret@", "--flink-jobs")]
+    {
+        let result = sql(&broker, configs, &["--flink", &format!("http://{login}{address}"), arguments]);
+        assert!(result.code == 1 && result.err.contains("refusing to send"), "{result:?}");
+        assert!(!result.err.contains("s3cret"));
+    }
+    gateway.set_nonblocking(true).unwrap();
+    assert!(gateway.accept().is_err());
+}

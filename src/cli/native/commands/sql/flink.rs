@@ -13,7 +13,7 @@ use crate::{display, note};
 use logbus_cli_common::interrupt::Interrupt;
 use logbus_flink::{Catalog, Connection, FlinkError, Gateway, JobId, Outcome, ScanOptions, Script, Session, Statement};
 use logbus_machine::profiles::is_secret;
-use logbus_model::{SuggestedCommand, Warning};
+use logbus_model::SuggestedCommand;
 use logbus_sql::Engine;
 
 /// The options for Flink.
@@ -68,10 +68,6 @@ pub(crate) fn run(args: &Args, runtime: &Handle) -> Result<Exit, CliError> {
     let catalog = catalog(args, &engine)?;
     let script = parse(&text)?;
     script.check(&args.connect.settings()?.0.guard)?;
-    if gateway.is_exposed() && catalog.connection.has_secrets() {
-        let text = format!("your credentials are sent to {} unencrypted; use an https URL", gateway.url());
-        note::warning(&Warning::effect(text));
-    }
 
     let interrupt = Interrupt::listen()?;
     let mut session = Session::open(&gateway, &catalog, interrupt.flag())?;
