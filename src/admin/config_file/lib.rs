@@ -3,6 +3,7 @@
 
 pub mod alerts;
 pub mod authenticator;
+pub mod exposure;
 pub mod file;
 pub mod grants;
 pub mod ldap;

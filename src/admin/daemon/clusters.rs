@@ -102,6 +102,21 @@ impl ClusterConfig {
         }
     }
 
+    /// Returns whether the daemon reaches this cluster or its services by means that other local users lack: a password,
+    /// a key, a tunnel or a proxy.
+    pub fn has_private_access(&self) -> bool {
+        let is_credential = |(key, value): (&str, &str)| {
+            let is_url = key == logbus_registry::URL_CONFIG || logbus_connect::is_url_config(key);
+            key.starts_with("ssl.keystore.") || logbus_registry::is_credential(key) || (is_url && value.contains('@'))
+        };
+
+        let client = self.client.config();
+        client.security.sasl.is_some()
+            || client.route().is_tunneled()
+            || self.properties.iter().any(is_credential)
+            || logbus_connect::has_credentials(&self.properties)
+    }
+
     /// Names a registry in suggested commands. Every viewer sees those, so credentials are removed from the URLs.
     pub fn suggest_registry(&mut self, urls: &str) {
         let public = |text: &str| {

@@ -1,5 +1,5 @@
 //! The admin daemon inside a broker. It reaches the broker without a socket, serves that node's metrics, and
-//! authenticates callers like one of the broker's listeners.
+//! authenticates callers like the broker's listeners.
 
 mod activity;
 mod audit;
@@ -12,6 +12,7 @@ mod election_counts;
 mod exporters;
 mod exposure;
 mod quotas;
+mod registry_listener;
 mod tiering;
 mod window;
 
@@ -23,9 +24,8 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 
 pub(crate) use broker_metrics::BrokerMetrics;
-pub use exposure::check_openness;
-pub use exposure::openness_warnings;
 pub use logbus_admin::AllowedHosts;
+pub use registry_listener::check_registry_listener;
 
 use audit::BrokerAudit;
 use auth::{ListenerAuthenticator, ListenerTls};
@@ -65,7 +65,7 @@ impl AdminState {
         }
         AdminState(DaemonConfig {
             clusters: vec![cluster],
-            authenticator: ListenerAuthenticator::from_broker(&broker),
+            authenticator: Some(Arc::new(ListenerAuthenticator::new(&broker))),
             audit: Some(Arc::new(BrokerAudit(Arc::clone(&broker)))),
             tls: ListenerTls::from_broker(&broker),
             queries: query_limits(&broker),

@@ -3,6 +3,7 @@
 mod cgroup;
 pub mod file;
 pub mod kernel_tls;
+pub mod peer;
 pub mod process;
 pub mod socket;
 mod stat;

@@ -2,6 +2,7 @@
 
 pub mod file;
 pub mod kernel_tls;
+pub mod peer;
 pub mod process;
 pub mod socket;
 pub mod system;

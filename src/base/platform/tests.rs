@@ -161,3 +161,21 @@ fn the_system_trusts_some_cas() {
         SystemRoots::Certificates(all) => assert!(!all.is_empty() && all.iter().all(|der| der.starts_with(&[0x30]))),
     }
 }
+
+#[test]
+fn a_connection_is_of_the_same_user_only_while_that_user_has_it_open() {
+    for address in ["127.0.0.1:0", "[::ffff:127.0.0.1]:0"] {
+        // A machine may have no IPv6.
+        let Ok(listener) = TcpListener::bind(address) else { continue };
+        let local = listener.local_addr().unwrap();
+        let client = TcpStream::connect(("127.0.0.1", local.port())).unwrap();
+        let (_accepted, from) = listener.accept().unwrap();
+        assert!(peer::is_same_user(from, local).unwrap(), "{address}");
+
+        drop(client);
+        assert!(!peer::is_same_user(from, local).unwrap(), "{address}");
+    }
+
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    assert!(!peer::is_same_user(listener.local_addr().unwrap(), "127.0.0.1:1".parse().unwrap()).unwrap());
+}

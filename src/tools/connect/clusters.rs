@@ -138,6 +138,12 @@ pub fn is_url_config(key: &str) -> bool {
     key == url_config(name.unwrap_or(DEFAULT_NAME))
 }
 
+/// Returns whether the properties identify the user to any Connect cluster.
+pub fn has_credentials(properties: &Properties) -> bool {
+    let identifies = |name: &str| properties.iter().any(|(key, _)| is_credential_of(name, key));
+    names(properties).into_iter().any(identifies)
+}
+
 /// Returns whether a client config identifies the user to a cluster.
 pub fn is_credential_of(cluster: &str, key: &str) -> bool {
     key.strip_prefix(&prefix(cluster)).is_some_and(|rest| is_credential(&format!("{PREFIX}{rest}")))

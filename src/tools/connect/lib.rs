@@ -18,8 +18,8 @@ mod workers;
 
 pub use client::{ConnectClient, Creation, Restart, Transition, Update};
 pub use clusters::{
-    ConnectClusters, DEFAULT_NAME, check_name, is_configured, is_credential_of, is_url_config, url_config,
-    withhold_credentials,
+    ConnectClusters, DEFAULT_NAME, check_name, has_credentials, is_configured, is_credential_of, is_url_config,
+    url_config, withhold_credentials,
 };
 pub use config::{CLASS_KEY, Change, Config, Definition, NAME_KEY};
 pub use connector::{Connector, ConnectorRef, State, Task, connector_id};

@@ -303,7 +303,8 @@ fn tokens_are_validated_as_on_the_listener_and_prometheus_can_scrape_with_one() 
     let token = format!("{}.{}.", part(r#"{"alg":"none"}"#), part(r#"{"sub":"root","exp":99999999999}"#));
     let old = format!("{}.{}.", part(r#"{"alg":"none"}"#), part(r#"{"sub":"root","exp":9}"#));
     let jaas = "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=\
-                org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
+                org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
+                unsecuredLoginStringClaim_sub=admin;";
     let (broker, admin) = secured_broker(&["sasl.enabled.mechanisms=OAUTHBEARER", jaas]);
     let status = |token: &str| {
         let authorization = format!("Authorization: Bearer {token}\r\n");
@@ -397,20 +398,6 @@ fn the_console_requires_authentication_and_shows_only_authorized_topics() {
     assert!(seen.contains("User:alice") && !seen.contains("hidden"), "{seen}");
     tab.run("document.querySelector('.user-menu .button').click()");
     tab.wait_for_text("Sign in to logbus");
-}
-
-#[test]
-fn a_secured_broker_refuses_to_start_with_an_exposed_unauthenticated_admin_daemon() {
-    let home = tempfile::tempdir().unwrap();
-    let mut command = logbus(["broker", "--listener", "127.0.0.1:0", "--admin-listener", "0.0.0.0:8082", "--data-dir"]);
-    let refused =
-        command_result(command.arg(home.path().join("data")).args(["--override", AUTHORIZER]).output().unwrap());
-    assert_eq!(refused.code, 1, "{}{}", refused.out, refused.err);
-    for words in
-        ["0.0.0.0:8082 would accept unauthenticated requests", "SASL_SSL://0.0.0.0:8082", "allow.everyone=true"]
-    {
-        assert!(refused.err.contains(words), "{}", refused.err);
-    }
 }
 
 #[test]

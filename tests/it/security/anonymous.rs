@@ -1,4 +1,4 @@
-//! The admin daemon without authentication: what the ACLs allow `User:ANONYMOUS`, and where the daemon may listen.
+//! The admin daemon without authentication: what the ACLs allow `User:ANONYMOUS`, and what a bad client can do.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::server::TlsStream;
@@ -27,6 +28,28 @@ pub struct ConnectionInfo {
     pub is_tls: bool,
     /// The certificate that the client presented.
     pub certificate: Option<Arc<[u8]>>,
+    /// The result of [`ConnectionInfo::is_same_user`], which all requests of the connection share.
+    pub(super) is_same_user: Arc<OnceCell<bool>>,
+}
+
+impl ConnectionInfo {
+    /// Returns whether the client connected over loopback. A sidecar proxy has a loopback address too, but it connects
+    /// to the address that its own client used.
+    pub fn is_local(&self) -> bool {
+        let is_loopback = |address: SocketAddr| address.ip().to_canonical().is_loopback();
+        is_loopback(self.peer_addr) && self.local_addr.is_some_and(is_loopback)
+    }
+
+    /// Returns whether the client runs on this machine, as the same user as the daemon.
+    pub(crate) async fn is_same_user(&self) -> io::Result<bool> {
+        let Some(local) = self.local_addr else { return Ok(false) };
+        let peer = self.peer_addr;
+        let look_up = || async {
+            let found = logbus_tasks::spawn_blocking(move || logbus_platform::peer::is_same_user(peer, local));
+            found.await.map_err(io::Error::other)?
+        };
+        self.is_same_user.get_or_try_init(look_up).await.copied()
+    }
 }
 
 /// Provides the TLS config for new connections, and is notified of failed handshakes.

@@ -99,6 +99,7 @@ pub(crate) async fn run(
                 is_on_loopback,
                 is_tls: false,
                 certificate: None,
+                is_same_user: Arc::default(),
             };
             let shared = shared.clone();
             logbus_tasks::spawn(async move {

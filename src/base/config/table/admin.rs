@@ -5,8 +5,8 @@ use crate::setting::{Setting, boolean, int, list, long, string};
 /// The settings, in documentation order.
 #[rustfmt::skip] // one line per setting
 pub(super) const ROWS: &[Setting] = &[
-    string("logbus.admin.listener").default("127.0.0.1:8082").doc("Address of the admin daemon (REST, metrics, health), as host:port. An empty value disables it. With NAME://host:port, the daemon uses the TLS and authentication settings of that listener."),
-    boolean("logbus.admin.allow.everyone").default("false").doc("Removes the restrictions on an admin daemon that has no authentication on a secured broker. On loopback, its requests then bypass the ACLs. On any other address, it is allowed to start and its requests run as `User:ANONYMOUS`."),
+    string("logbus.admin.listener").default("127.0.0.1:8082").doc("Address of the admin daemon (REST, metrics, health), as host:port. An empty value disables it. With NAME://host:port, the daemon uses the TLS and authentication settings of that listener. Unless that listener authenticates, other machines get only the probes and /metrics."),
+    boolean("logbus.admin.allow.everyone").default("false").doc("Lets everyone who can reach the admin daemon and its Schema Registry use them without credentials. If the daemon listens on loopback, they bypass the ACLs. On any other address, they are `User:ANONYMOUS`."),
     list("logbus.admin.allowed.hosts").default("").doc("Additional host names that clients and proxies use to reach the admin daemon. `*.example.org` allows all subdomains. Loopback names, the daemon's own addresses, the machine's host name and the hosts in `advertised.listeners` are always allowed."),
     long("logbus.admin.history.interval.ms").default("60000").at_least(0).doc("Interval at which the admin daemon polls the cluster for the console's 24-hour history while no console is open. With 0, it polls only while one is open, and keeps no history across restarts."),
     string("logbus.admin.connect.url").default("").doc("URL of a Kafka Connect cluster whose connectors the console and /metrics show."),

@@ -29,7 +29,8 @@ fn the_prefix_works_whether_or_not_the_proxy_strips_it() {
 #[test]
 fn the_external_url_is_an_allowed_host_and_origin() {
     let broker = Broker::start();
-    let setup = Setup::start(&broker.bootstrap(), "external_url: https://ops.example/kafka\nallowed_hosts: ['*.lan']");
+    let yaml = "external_url: https://ops.example/kafka\nallowed_hosts: ['*.lan']\naccess: {anonymous: {role: viewer}}";
+    let setup = Setup::start(&broker.bootstrap(), yaml);
     let get = |headers: &str| send_to(setup.daemon.authority(), "GET", "/v3/clusters", "", headers).unwrap();
     let link = get("Host: localhost\r\nOrigin: https://ops.example\r\n").json()["metadata"]["self"].clone();
     assert_eq!(link, "https://ops.example/kafka/v3/clusters");
@@ -40,7 +41,6 @@ fn the_external_url_is_an_allowed_host_and_origin() {
         let refused = get(headers);
         assert!(refused.status == status && refused.body.contains("--allowed-hosts"), "{}", refused.body);
     }
-    assert!(setup.daemon.log().contains("everyone who can reach https://ops.example has full access"));
 }
 
 #[test]
