@@ -19,6 +19,7 @@ Apache Kafka needs Java and Maven. To try things by hand: `scripts/python -m tes
     standalone                a logbus broker or admin daemon that runs without a config file
     isolated/                 nodes in network namespaces, with delay, DNS, a firewall and disks that fail; needs root
     connect, seaweedfs        a Kafka Connect worker and an S3 store
+    bastion                   the programs of an SSH server and a SOCKS proxy
     fault_proxy               a TCP proxy that delays, refuses, resets or hangs connections
     link                      such a proxy for each broker, as a slow link for logbus's tools
     small_disk                a file system in memory that has a size; needs root

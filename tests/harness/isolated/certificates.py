@@ -21,6 +21,8 @@ commonName = supplied
 [for_ca]
 basicConstraints = critical,CA:true
 keyUsage = keyCertSign
+[for_client]
+extendedKeyUsage = clientAuth
 [for_node]
 subjectAltName = {alt_names}
 """
@@ -34,12 +36,19 @@ class Certificates:
         (home / "index").touch()
         (home / "openssl.cnf").write_text(CONFIG.format(home=home, alt_names=",".join(alt_names)))
 
-        self.ca = self._issue("ca", "-selfsign")
-        certificate = self._issue("node", "-cert", self.ca)
-        self.key_store = home / "key-store.pem"
-        self.key_store.write_text((home / "node.key").read_text() + certificate.read_text())
+        self.ca = self._issue("ca", "for_ca", "-selfsign")
+        self.key_store = self._key_store("node", "for_node", home / "key-store.pem")
 
-    def _issue(self, name: str, *issuer: str | Path) -> Path:
+    def client_key_store(self, name: str) -> Path:
+        """Returns a PEM file with the key and the certificate of `CN=NAME`."""
+        return self._key_store(name, "for_client", self._home / f"{name}-key-store.pem")
+
+    def _key_store(self, name: str, extensions: str, store: Path) -> Path:
+        certificate = self._issue(name, extensions, "-cert", self.ca)
+        store.write_text((self._home / f"{name}.key").read_text() + certificate.read_text())
+        return store
+
+    def _issue(self, name: str, extensions: str, *issuer: str | Path) -> Path:
         key = self._home / f"{name}.key"
         request = self._home / f"{name}.csr"
         certificate = self._home / f"{name}.pem"
@@ -47,6 +56,6 @@ class Certificates:
         run("openssl", "req", "-new", "-key", key, "-subj", f"/CN={name}", "-out", request)
 
         sign = ["openssl", "ca", "-batch", "-notext", "-create_serial", "-config", f"{self._home}/openssl.cnf"]
-        sign += ["-keyfile", f"{self._home}/ca.key", "-extensions", f"for_{name}", *VALIDITY]
+        sign += ["-keyfile", f"{self._home}/ca.key", "-extensions", extensions, *VALIDITY]
         run(*sign, *issuer, "-in", request, "-out", certificate)
         return certificate

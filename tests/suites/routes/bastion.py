@@ -13,13 +13,11 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.harness import ROOT, Cluster, Release, free_port, wait_until
+from tests.harness import Cluster, Release, free_port, wait_until
+from tests.harness.bastion import TOOLS, install_tools
 from tests.harness.configs import login
 
 KAFKA = "4.4.0"
-# Unpacked, not installed, because the package would start a service on this machine.
-PACKAGES = ["openssh-server", "openssh-client", "microsocks", "libwrap0"]
-TOOLS = ROOT / ".cache/bastion"
 INSIDE = "LOGBUS_TEST_IN_NAMESPACE"
 BASTION = "192.0.2.1"
 WAIT_SECONDS = 180
@@ -180,11 +178,7 @@ def main() -> None:
     args = parser.parse_args()
     if INSIDE not in os.environ:
         Release(KAFKA).class_path()
-        if not (TOOLS / "usr/sbin/sshd").exists():
-            TOOLS.mkdir(parents=True, exist_ok=True)
-            run("apt-get", "download", *PACKAGES, cwd=TOOLS)
-            for package in sorted(TOOLS.glob("*.deb")):
-                run("dpkg", "--extract", package, TOOLS)
+        install_tools()
         spaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
         os.execvpe("unshare", [*spaces, sys.executable, *sys.argv], os.environ | {INSIDE: "1"})
     run("mount", "-t", "tmpfs", "tmpfs", "/run")
