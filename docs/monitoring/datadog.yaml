@@ -12,7 +12,7 @@ instances:
       # Monitors group by the tag `instance`. Use the value that the JMX check had for this broker.
       # Add kafka_cluster_id:ID if your queries use that tag.
       tags: ["instance:kafka-localhost-8082"]
-      # For a secured cluster, also change the five URLs to https:
+      # If /metrics needs authentication, also change the five URLs to https:
       # username: datadog
       # password: PASSWORD
       # tls_ca_cert: /etc/datadog-agent/ca.pem

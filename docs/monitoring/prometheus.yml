@@ -1,4 +1,5 @@
 # Scrapes three brokers, and adds the labels that third-party Kafka dashboards filter on.
+# Each broker needs logbus.admin.listener=:8082, which gives other machines only /metrics and the probes.
 global: {scrape_interval: 15s}
 rule_files: [alerts.yml]
 scrape_configs:

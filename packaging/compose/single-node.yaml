@@ -24,8 +24,10 @@ services:
       KAFKA_TRANSACTION_STATE_LOG_MIN_ISR: 1
       KAFKA_SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR: 1
       KAFKA_SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR: 1
-      # The web console, REST API, metrics and Schema Registry, without authentication: http://localhost:8082
+      # The web console, REST API, metrics and Schema Registry: http://localhost:8082
       KAFKA_LOGBUS_ADMIN_LISTENER: ":8082"
+      # Gives full access to everyone who can reach that port. Without it, they get only the probes and the metrics.
+      KAFKA_LOGBUS_ADMIN_ALLOW_EVERYONE: "true"
 
 volumes:
   data:

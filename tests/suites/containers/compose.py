@@ -2,6 +2,7 @@
 
 The health checks must pass, the init services must succeed and their topics must exist. The brokers must form one
 cluster, which serves a producer and a consumer group, and refuses a client without the credentials that it requires.
+Other users in a container must not read its data, and a published console must serve the host.
 If the nodes' log directories are on volumes, the record must still be there after `down` and `up`. Otherwise the nodes
 must warn that it will be lost.
 
@@ -24,7 +25,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from tests.suites.containers.podman import Container, Image, enter_namespaces, mounted_image
+from tests.suites.containers.podman import Container, Image, enter_namespaces, http_get, mounted_image
 from tests.suites.containers.project import DECLARED_VOLUME, REPOSITORY, CheckFailed, Project, script_of
 from tests.suites.containers.zookeeper import RELEASE
 
@@ -152,6 +153,31 @@ def check_refusals(client: Client, properties: dict[str, str]) -> None:
     client.run("topics list --timeout 5s")
 
 
+def check_private_data(node: Container) -> None:
+    find = ["find", "/", "-path", "/proc", "-prune", "-o", "-name", "00000000000000000000.log", "-readable", "-print"]
+    if not node.execute(find).stdout:
+        raise CheckFailed(f"cannot find the segments of {node.name}")
+    if segments := node.execute(find, user="65534:65534").stdout.split():
+        raise CheckFailed(f"any user in {node.name} can read {segments[0]}")
+
+
+def check_console(node: Container) -> None:
+    """Checks a published daemon that has no authentication."""
+    address = setting(node, "LOGBUS_ADMIN_LISTENER")
+    for port in node.service.get("ports", []):
+        if "://" not in address and address.endswith(f":{port['target']}") and "published" in port:
+            status, body = http_get(f"localhost:{port['published']}", "/v3/clusters")
+            if status != 200:
+                raise CheckFailed(f"the console of {node.name} responds with status {status}: {body}")
+            print(f"opened the console at port {port['published']}")
+
+
+def check_access(nodes: list[Container]) -> None:
+    for node in nodes:
+        check_private_data(node)
+        check_console(node)
+
+
 def has_data_volume(node: Container) -> bool:
     targets = [Path(volume["target"]) for volume in node.service.get("volumes", []) if "source" in volume]
     log_dirs = setting(node, "LOG_DIRS") or setting(node, "LOG_DIR")
@@ -215,7 +241,10 @@ def check(project: Project, options: dict[str, Any], upgrade: Image | None) -> N
 
     if upgrade:
         check_upgrade(project, nodes, client, upgrade)
-    elif all(has_data_volume(node) for node in nodes):
+        return
+
+    check_access(nodes)
+    if all(has_data_volume(node) for node in nodes):
         recreate(project, nodes)
         client.read("second")
         print("found the record in recreated containers")
@@ -233,6 +262,7 @@ def check_upgrade(project: Project, nodes: list[Container], client: Client, upgr
     for group in ("second", "third"):
         recreate(project, nodes)
         client.read(group)
+    check_access(nodes)
     print("found the record after the upgrade, and after another restart")
 
 

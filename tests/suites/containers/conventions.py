@@ -1,9 +1,10 @@
-"""Tests the image of build-image with the steps of Testcontainers, with ZooKeeper, and with other images' volumes.
+"""Tests the image of build-image with the steps of Testcontainers, with ZooKeeper, with other images' volumes and with Prometheus.
 
-Takes the arguments of unittest. Needs root, Podman, runc and the Python environment of `make setup`.
+Takes the arguments of unittest. Needs root, Podman, runc, and the Python environment and Prometheus of `make setup`.
 """
 
 import itertools
+import json
 import re
 import shutil
 import signal
@@ -16,9 +17,9 @@ from typing import Any
 
 from confluent_kafka import Consumer, Producer
 
-from tests.harness import TLS
+from tests.harness import ROOT, TLS, Processes
 from tests.suites.containers.modules import MODULES, Module, settings
-from tests.suites.containers.podman import Container, Image, enter_namespaces, mounted_image, run
+from tests.suites.containers.podman import Container, Image, enter_namespaces, http_get, mounted_image, run
 from tests.suites.containers.zookeeper import JAVA, RELEASE, stand_in
 
 NUMBERS = itertools.count(1)
@@ -280,6 +281,72 @@ class Volumes(ImageTest):
         container.restart()
         check_and_stop(container, starts=2, hours=2)
         check_and_stop(self.start(environment, volumes=volumes), starts=1, hours=2)
+
+
+class Daemon(ImageTest):
+    LISTENER = settings(logbus_admin_listener=":8082")
+    SASL = settings(
+        listeners="CLIENT://:9092",
+        advertised_listeners="CLIENT://localhost:9092",
+        listener_security_protocol_map="CLIENT:SASL_PLAINTEXT",
+        inter_broker_listener_name="CLIENT",
+        sasl_enabled_mechanisms="PLAIN",
+        sasl_mechanism_inter_broker_protocol="PLAIN",
+        listener_name_client_plain_sasl_jaas_config="org.apache.kafka.common.security.plain.PlainLoginModule required "
+        'username="node" password="node-secret" user_node="node-secret" user_prometheus="scrape-secret";',
+    )
+
+    def start_healthy(self, environment: dict[str, str]) -> Container:
+        container = self.start(environment, port=8082)
+        self.wait_until(container, container.is_healthy)
+        return container
+
+    def assert_only_probes_are_open(self, container: Container, status: int) -> None:
+        for probe in ("/healthz", "/readyz"):
+            self.assertEqual(http_get(published(container), probe)[0], 200, probe)
+        for path in ("/v3/clusters", "/api/clusters", "/subjects"):
+            self.assertEqual(http_get(published(container), path)[0], status, path)
+
+    def assert_prometheus_scrapes(self, container: Container, credentials: str = "") -> None:
+        """Runs Prometheus with the manual's config and rules."""
+        directory = self.work / f"prometheus-{container.name}"
+        shutil.copytree(ROOT / "docs/monitoring", directory)
+        config = directory / "prometheus.yml"
+        text = re.sub(r"targets: \[.*\]", f'targets: ["{published(container)}"]', config.read_text())
+        config.write_text(text.replace("15s", "1s") + f"    {credentials}\n")
+
+        processes = Processes()
+        self.addCleanup(processes.close)
+        options = [f"--config.file={config}", f"--storage.tsdb.path={directory}/data"]
+        processes.start(["prometheus", *options, "--web.listen-address=127.0.0.1:9090"], directory / "log")
+
+        def brokers() -> list[str]:
+            query = "kafka_controller_kafkacontroller_activebrokercount"
+            status, body = http_get("127.0.0.1:9090", f"/api/v1/query?query={query}")
+            return [series["value"][1] for series in json.loads(body)["data"]["result"]] if status == 200 else []
+
+        self.wait_until(container, brokers)
+        self.assertEqual(brokers(), ["1"])
+
+    def test_the_image_starts_no_daemon(self) -> None:
+        self.assertEqual(http_get(published(self.start_healthy({})), "/healthz")[0], 0)
+
+    def test_a_published_daemon_serves_only_the_probes_and_prometheus(self) -> None:
+        container = self.start_healthy(self.LISTENER)
+        self.assert_only_probes_are_open(container, 403)
+        self.assertIn("KAFKA_LOGBUS_ADMIN_ALLOW_EVERYONE", http_get(published(container), "/v3/clusters")[1])
+        self.assert_prometheus_scrapes(container)
+
+    def test_prometheus_needs_no_credentials_on_a_secured_broker(self) -> None:
+        container = self.start_healthy(self.SASL | self.LISTENER)
+        self.assert_only_probes_are_open(container, 403)
+        self.assert_prometheus_scrapes(container)
+
+    def test_prometheus_signs_in_if_the_daemon_names_a_listener(self) -> None:
+        container = self.start_healthy(self.SASL | settings(logbus_admin_listener="CLIENT://:8082"))
+        self.assert_only_probes_are_open(container, 401)
+        self.assertEqual(http_get(published(container), "/metrics")[0], 401)
+        self.assert_prometheus_scrapes(container, "basic_auth: {username: prometheus, password: scrape-secret}")
 
 
 if __name__ == "__main__":

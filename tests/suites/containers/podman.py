@@ -4,6 +4,7 @@ The caller starts with `enter_namespaces`. Those namespaces stand for the host, 
 """
 
 import contextlib
+import http.client
 import json
 import os
 import signal
@@ -26,6 +27,17 @@ CGROUP = "--cgroup-parent=/"
 
 def run(*words: object) -> str:
     return subprocess.run([str(word) for word in words], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+def http_get(address: str, path: str) -> tuple[int, str]:
+    """Returns the status and the body, or 0 and the error."""
+    try:
+        with contextlib.closing(http.client.HTTPConnection(address, timeout=60)) as connection:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+    except OSError as error:
+        return 0, str(error)
 
 
 def enter_namespaces() -> Path:
@@ -216,8 +228,10 @@ class Container:
         rows = [line.split() for line in tables.splitlines()]
         return any(row[3] == listen_state and f"socket:[{row[9]}]" in own for row in rows)
 
-    def execute(self, command: list[str], text: str = "", timeout: float = 120) -> subprocess.CompletedProcess[str]:
-        words = ["podman", "exec", "--interactive", self.name, *command]
+    def execute(
+        self, command: list[str], text: str = "", timeout: float = 120, user: str | None = None
+    ) -> subprocess.CompletedProcess[str]:
+        words = ["podman", "exec", "--interactive", *([f"--user={user}"] if user else []), self.name, *command]
         return subprocess.run(words, input=text, capture_output=True, text=True, timeout=timeout, check=False)
 
     def is_healthy(self, timeout: float = 120) -> bool:
