@@ -53,7 +53,6 @@ class Deployment:
         self.owner = INNER_OWNER if plan.start in (Start.TUNNEL, Start.PROXY) else OWNER
         self.bootstrap = f"{advertised_host(plan.reach)}:{CLIENT_PORT}"
         self.nodes = 3 if plan.start in (Start.CLUSTER, Start.DEMO) else 1
-        self.client_file = private_file("client.properties", properties_text(self.security.client_properties()))
         self.data = HOME / "data"
         self.broker: subprocess.Popen[bytes] | None = None
         self.admin: subprocess.Popen[bytes] | None = None
@@ -72,6 +71,10 @@ class Deployment:
         if process.wait(COMMAND_TIMEOUT) not in codes:
             raise CommandError(f"the command exited with {process.returncode}: {output.read_text()[-700:]}")
         return output
+
+    @property
+    def client_file(self) -> Path:
+        return private_file("client.properties", properties_text(self.security.client_properties()))
 
     @property
     def connection(self) -> list[str]:

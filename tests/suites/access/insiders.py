@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from tests.harness import holds_within
 from tests.suites.access.deployment import REGISTRY_PORT, Deployment
-from tests.suites.access.http_access import Client, Response, basic
+from tests.suites.access.http_access import NO_RESPONSE, Client, Response, basic
 from tests.suites.access.plans import ADMINS, PASSWORDS, Authentication, Daemon, Mistake, Plan, Start
 from tests.suites.access.planted import GUARDED, RECORD_OF_GUARDED, SCHEMA, SUBJECT, Markers, Resources
 from tests.suites.access.routes import DOCUMENTED_OPENAPI, Catalog, Request, mcp_request
@@ -92,7 +92,7 @@ def expect(client: Client, request: Request, label: str | None, markers: Markers
 
     def is_final() -> bool:
         responses.append(client.send(request))
-        return is_served() or responses[-1].status in (401, 403)
+        return is_served() or responses[-1].status in (NO_RESPONSE, 401, 403)
 
     holds_within(is_final, TIMEOUT_SECONDS, pause=0.3)
     if not is_served():

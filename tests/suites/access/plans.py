@@ -134,6 +134,19 @@ class Plan:
         ]
         return [*map(str, always), *(kind for kind, is_present in optional.items() if is_present)]
 
+    def situation(self) -> str:
+        """Returns the combination that decides whom the daemon may serve. A whole run has each one."""
+        if self.start in ADMINS:
+            credentials = "with credentials" if self.is_secured else "without credentials"
+            return f"{self.start} {credentials}" if self.daemon == Daemon.DEFAULT else self.daemon
+        if not self.has_daemon:
+            return "no daemon"
+
+        open_listener = self.open_listener if self.is_secured else self.reach
+        clients = f"anonymous clients {open_listener}" if open_listener else "no anonymous clients"
+        authorizer = "no authorizer" if self.authorizer == Authorizer.NONE else "an authorizer"
+        return f"{self.daemon}, {clients}, {authorizer}"
+
 
 def draw(seed: int) -> Plan:
     rng = random.Random(seed)

@@ -82,7 +82,17 @@ class Security:
             text = token_without_signature(user, "RS256")
             signature = subprocess.check_output(["openssl", "dgst", "-sha256", "-sign", key], input=text.encode())
             self.tokens[user] = f"{text}.{base64url(signature)}"
-            private_file(f"{user}.token", self.tokens[user])
+        private_file("signed.token", self.tokens["admin"])
+        private_file("unsigned.token", token_without_signature("admin", "none") + ".")
+
+    @property
+    def token_file(self) -> Path:
+        """The token of `admin`."""
+        return PRIVATE / ("unsigned.token" if self.plan.mistake == Mistake.NO_JWKS else "signed.token")
+
+    @property
+    def token_url(self) -> str:
+        return f"file:{self.token_file}"
 
     @property
     def protocol(self) -> str:
@@ -94,7 +104,7 @@ class Security:
         """The environment that the broker and the tools need."""
         if self.plan.authentication != Authentication.OAUTHBEARER:
             return {}
-        urls = f"file:{PRIVATE}/jwks.json,file:{PRIVATE}/admin.token"
+        urls = f"file:{PRIVATE}/jwks.json,{self.token_url}"
         return {"KAFKA_OPTS": f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={urls}"}
 
     def login(self, mechanism: Authentication, *, with_users: bool = False) -> str:
@@ -155,7 +165,7 @@ class Security:
 
         if mechanism == Authentication.OAUTHBEARER:
             configs[f"{prefix}.sasl.login.callback.handler.class"] = TOKEN_HANDLER
-            configs["sasl.oauthbearer.token.endpoint.url"] = f"file:{PRIVATE}/admin.token"
+            configs["sasl.oauthbearer.token.endpoint.url"] = self.token_url
         if mechanism == Authentication.OAUTHBEARER and plan.mistake != Mistake.NO_JWKS:
             configs["sasl.oauthbearer.jwks.endpoint.url"] = f"file:{PRIVATE}/jwks.json"
             configs |= {"sasl.oauthbearer.expected.audience": "kafka", "sasl.oauthbearer.expected.issuer": ISSUER}
@@ -204,7 +214,7 @@ class Security:
             configs |= {"sasl.mechanism": str(authentication), "sasl.jaas.config": self.login(authentication)}
         if authentication == Authentication.OAUTHBEARER:
             configs["sasl.login.callback.handler.class"] = TOKEN_HANDLER
-            configs["sasl.oauthbearer.token.endpoint.url"] = f"file:{PRIVATE}/admin.token"
+            configs["sasl.oauthbearer.token.endpoint.url"] = self.token_url
         return configs
 
     def librdkafka_configs(self) -> dict[str, Any]:
@@ -221,8 +231,6 @@ class Security:
         if authentication in PASSWORDS:
             configs |= {"sasl.username": "admin", "sasl.password": self.passwords["admin"]}
         if authentication == Authentication.OAUTHBEARER:
-            token = self.tokens["admin"]
-            if self.plan.mistake == Mistake.NO_JWKS:
-                token = token_without_signature("admin", "none") + "."
+            token = self.token_file.read_text()
             configs["oauth_cb"] = lambda _: (token, time.time() + 3000)
         return configs

@@ -28,14 +28,18 @@ def features(plan: Plan) -> set[str]:
     return {*plan.kinds(), *plan.steps}
 
 
+def coverage(plan: Plan) -> set[str]:
+    return features(plan) | {plan.situation()}
+
+
 def draw_plans(first_seed: int, count: int) -> list[Plan]:
-    """Returns the plans of consecutive seeds, and of later ones that add a feature which those lack."""
+    """Returns the plans of consecutive seeds, and of later ones that add a feature or a situation which those lack."""
     plans = [draw(seed) for seed in range(first_seed, first_seed + count)]
-    covered = set[str]().union(*map(features, plans))
+    covered = set[str]().union(*map(coverage, plans))
     for plan in map(draw, range(first_seed + count, first_seed + count + 5000)):
-        if not features(plan) <= covered:
+        if not coverage(plan) <= covered:
             plans.append(plan)
-            covered |= features(plan)
+            covered |= coverage(plan)
     return plans
 
 
@@ -56,7 +60,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--logbus", required=True, type=Path)
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="the first seed (default: random)")
-    parser.add_argument("--count", type=int, default=40, help="the number of consecutive seeds (default: 40)")
+    parser.add_argument("--count", type=int, default=10, help="consecutive seeds, which others complete (default: 10)")
     parser.add_argument("--only", type=int, nargs="+", metavar="SEED", help="play only these seeds, with all details")
     parser.add_argument("--jobs", type=int, default=2, help="the number of deployments at a time (default: 2)")
     args = parser.parse_args()
