@@ -72,7 +72,7 @@ impl ListenerTls {
 
 impl TlsProvider for ListenerTls {
     fn config(&self) -> Option<Arc<ServerConfig>> {
-        Some(Arc::clone(&self.broker.peers.tls_of(&self.listener)?.load().config))
+        Some(Arc::clone(&self.broker.peers.tls_of(&self.listener)?.load().http_config))
     }
 
     fn handshake_failed(&self, peer: SocketAddr, reason: &str) {
@@ -108,6 +108,13 @@ impl ListenerAuthenticator {
     }
 
     async fn identify(&self, Attempt { credentials, connection, path }: Attempt<'_>) -> ApiResult<Identity> {
+        // The handshake lets this pass, for the probes.
+        if connection.is_tls && connection.certificate.is_none() && self.requires_certificate() {
+            return Err(forbidden(
+                "authentication required: the admin daemon requires a client certificate".to_owned(),
+            ));
+        }
+
         let request = Request {
             is_local: connection.is_local(),
             is_on_loopback: connection.is_on_loopback,
@@ -134,6 +141,10 @@ impl ListenerAuthenticator {
         let kafka_user = Arc::new(BrokerUser::new(&self.broker, &listener, client));
         // The broker's ACLs decide, so the daemon adds no restriction.
         Ok(Identity { user, expires_at, kafka_user: Some(kafka_user), ..Identity::unrestricted() })
+    }
+
+    fn requires_certificate(&self) -> bool {
+        self.broker.peers.tls_of(&self.listener).is_some_and(|tls| tls.load().requires_certificate)
     }
 
     fn on_own_listener(&self, principal: Principal) -> Authenticated {

@@ -38,6 +38,11 @@ pub const LISTENER_SETTINGS: [&str; 14] = [
 pub struct ListenerTls {
     /// The config for new connections.
     pub config: Arc<ServerConfig>,
+    /// Like `config`, but the handshake succeeds without a client certificate, because an HTTP probe has none. The
+    /// server must enforce `requires_certificate` for every other request.
+    pub http_config: Arc<ServerConfig>,
+    /// Whether `ssl.client.auth` is `required`.
+    pub requires_certificate: bool,
     /// The listener's own certificate.
     pub certificate: Certificate,
     /// The certificate's subject, in Java's format.
@@ -74,18 +79,35 @@ impl ListenerTls {
             ServerConfig::builder_with_provider(provider).with_protocol_versions(&versions).map_err(|error| {
                 StoreError(format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))
             })?;
-        let builder = match client_verifier(properties)? {
-            Some(verifier) => builder.with_client_cert_verifier(verifier),
-            None => builder.with_no_client_auth(),
+
+        let trust = client_trust(properties)?;
+        let keys = Arc::new(keys);
+        let build = |is_required: bool| {
+            let builder = match trust.clone() {
+                Some(trust) => {
+                    builder.clone().with_client_cert_verifier(Arc::new(ClientVerifier { trust, is_required }))
+                }
+                None => builder.clone().with_no_client_auth(),
+            };
+            let mut config = builder.with_cert_resolver(keys.clone());
+            // Kafka clients keep their connections open. Session tickets would only cost memory, and would outlive the
+            // certificate.
+            config.send_tls13_tickets = 0;
+            // Kernel TLS needs the session keys to encrypt outgoing data.
+            config.enable_secret_extraction = true;
+            Arc::new(config)
         };
-        let mut config = builder.with_cert_resolver(Arc::new(keys));
-        // Kafka clients keep their connections open. Session tickets would only cost memory, and would outlive the
-        // certificate.
-        config.send_tls13_tickets = 0;
-        // Kernel TLS needs the session keys to encrypt outgoing data.
-        config.enable_secret_extraction = true;
-        let uses_sasl = get("security.protocol") == Some("SASL_SSL");
-        Ok(ListenerTls { config: Arc::new(config), certificate, subject, mapping, uses_sasl })
+
+        let requires_certificate = get("ssl.client.auth") == Some("required");
+        Ok(ListenerTls {
+            config: build(requires_certificate),
+            http_config: build(false),
+            requires_certificate,
+            certificate,
+            subject,
+            mapping,
+            uses_sasl: get("security.protocol") == Some("SASL_SSL"),
+        })
     }
 
     /// Returns a client's principal from its certificate. It is anonymous if there is no certificate, or if SASL
@@ -147,8 +169,8 @@ impl ListenerTls {
     }
 }
 
-/// Returns the client certificate verifier for `ssl.client.auth`, or `None` if no certificates are requested.
-fn client_verifier(properties: &Properties) -> Result<Option<Arc<dyn ClientCertVerifier>>, StoreError> {
+/// Returns the trust in client certificates, or `None` if `ssl.client.auth` requests none.
+fn client_trust(properties: &Properties) -> Result<Option<Arc<TrustManager>>, StoreError> {
     let mode = properties.get("ssl.client.auth").map_or("none", str::trim);
     if !["required", "requested"].contains(&mode) {
         return Ok(None);
@@ -161,14 +183,14 @@ fn client_verifier(properties: &Properties) -> Result<Option<Arc<dyn ClientCertV
         ))
     })?;
     let trust = TrustManager::new(trusted).map_err(|error| StoreError(format!("ssl.truststore.location: {error}")))?;
-    Ok(Some(Arc::new(ClientVerifier { trust, is_required: mode == "required" })))
+    Ok(Some(Arc::new(trust)))
 }
 
 /// Verifies client certificates as Java does: a certificate in the truststore is trusted directly, and any other
 /// through its chain.
 #[derive(Debug)]
 struct ClientVerifier {
-    trust: TrustManager,
+    trust: Arc<TrustManager>,
     is_required: bool,
 }
 

@@ -249,7 +249,7 @@ fn client_certificates_authenticate_and_the_server_certificate_is_reloaded() {
         &trust,
         "ssl.keystore.type=PEM",
         "ssl.truststore.type=PEM",
-        "listener.name.admin.ssl.client.auth=requested",
+        "listener.name.admin.ssl.client.auth=required",
         "ssl.principal.mapping.rules=RULE:^CN=([^,]+),O=Test$/$1/",
         "ssl.allow.dn.changes=true",
         "ssl.allow.san.changes=true",
@@ -295,6 +295,36 @@ fn client_certificates_authenticate_and_the_server_certificate_is_reloaded() {
     let other = format!("https://kafka.example.org:{port}/healthz");
     // The handshake succeeds with the new certificate. The 421 follows because the host name is not an allowed host.
     assert!(wait_until(|| curl(&["--cacert", &ca, "--resolve", &name, &other]).0 == "421"));
+}
+
+#[test]
+fn a_listener_that_requires_a_certificate_and_a_password_needs_both_except_for_the_probes() {
+    if !has_curl("a certificate and a password at the admin daemon") {
+        return;
+    }
+    let port = free_port();
+    let (ca, client) = (fixture("ca.pem"), fixture("client.pem"));
+    let _broker = Broker::with(&[
+        &format!("logbus.admin.listener=ADMIN://localhost:{port}"),
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ADMIN:SASL_SSL",
+        &format!("ssl.keystore.location={}", fixture("broker.pem")),
+        &format!("ssl.truststore.location={ca}"),
+        "ssl.keystore.type=PEM",
+        "ssl.truststore.type=PEM",
+        "listener.name.admin.ssl.client.auth=required",
+        "sasl.enabled.mechanisms=PLAIN",
+        "listener.name.admin.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
+         user_ann=secret;",
+    ]);
+    let status = |path: &str, options: &[&str]| {
+        curl(&[&["--cacert", &ca, &format!("https://localhost:{port}{path}")][..], options].concat()).0
+    };
+
+    assert_eq!(status("/healthz", &[]), "200");
+    for path in ["/v3/clusters", "/metrics", "/subjects"] {
+        assert_eq!(status(path, &["-u", "ann:secret"]), "403", "{path}");
+        assert_eq!(status(path, &["-u", "ann:secret", "--cert", &client, "--pass", "keypass"]), "200", "{path}");
+    }
 }
 
 #[test]

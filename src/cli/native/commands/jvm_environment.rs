@@ -49,7 +49,7 @@ fn advice(has_admin_listener: bool, is_container: bool) -> String {
     if has_admin_listener {
         format!("for metrics, scrape /metrics at the address in {setting}")
     } else {
-        format!("for metrics, set {setting} (such as :8082), which serves /metrics and the admin API")
+        format!("for metrics, set {setting} (such as :8082), which serves /metrics")
     }
 }
 
