@@ -140,6 +140,9 @@ pub struct AccessSection {
     /// An htpasswd file.
     #[serde(deserialize_with = "present")]
     pub password_file: Option<PathBuf>,
+    /// A file with the digests of read-only MCP tokens.
+    #[serde(deserialize_with = "present")]
+    pub mcp_token_file: Option<PathBuf>,
     /// An OpenID Connect provider.
     #[serde(deserialize_with = "present")]
     pub oidc: Option<OidcSection>,
@@ -236,6 +239,7 @@ impl Config {
     fn resolve_paths(&mut self, directory: &Path) {
         self.alerts.resolve_paths(directory);
         let mut paths = vec![&mut self.data_dir, &mut self.audit_file, &mut self.access.password_file];
+        paths.push(&mut self.access.mcp_token_file);
         let mut secrets: Vec<&mut Secret> = Vec::new();
         if let Some(tls) = &mut self.tls {
             paths.extend([&mut tls.certificate, &mut tls.key, &mut tls.keystore]);

@@ -3,6 +3,7 @@
 mod access;
 mod alerts;
 pub(super) mod clusters;
+mod create_mcp_token;
 mod explain;
 mod queries;
 
@@ -23,7 +24,8 @@ use crate::error::{CliError, Exit};
 use logbus_admin::access::{AuditFile, AuditSink};
 use logbus_admin::metrics::exporters::{KAFKA_EXPORTER, KMINION};
 use logbus_admin::{AllowedHosts, Daemon, DaemonConfig, McpTools, PublicUrl};
-use logbus_config_file::authenticator::{Exposure, authenticator, session_lifetime};
+use logbus_config_file::authenticator::{authenticator, session_lifetime};
+use logbus_config_file::exposure::Exposure;
 use logbus_config_file::file::{Config, TlsSection};
 use logbus_config_file::listen::{DEFAULT_LISTEN, Listen, tls_provider};
 
@@ -55,7 +57,7 @@ pub(crate) struct Args {
     log_format: LogFormat,
     #[command(flatten)]
     clusters: ClusterArgs,
-    /// Address to listen on; any but loopback needs authentication [default: 127.0.0.1:8082]
+    /// Address to listen on; other machines need an access option [default: 127.0.0.1:8082]
     #[arg(long, value_name = "HOST:PORT", help_heading = "HTTP")]
     listen: Option<String>,
     /// An additional address that serves only the Schema Registry, such as 127.0.0.1:8081
@@ -96,13 +98,16 @@ pub(crate) struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     Explain(explain::Args),
+    CreateMcpToken(create_mcp_token::Args),
 }
 
 impl Args {
     /// Runs the daemon until it receives SIGTERM or SIGINT.
     pub fn run(self) -> Result<Exit, CliError> {
-        if let Some(Command::Explain(args)) = self.command {
-            return args.run();
+        match self.command {
+            Some(Command::Explain(args)) => return args.run(),
+            Some(Command::CreateMcpToken(args)) => return args.run(),
+            None => {}
         }
         log::start(self.log_format);
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -150,7 +155,7 @@ impl Args {
         allowed_hosts.extend(registry.as_ref().map(|listen| listen.host.clone()));
         let config = DaemonConfig {
             clusters,
-            authenticator,
+            authenticator: Some(authenticator),
             session_lifetime,
             audit,
             tls,
