@@ -72,7 +72,9 @@ pub enum ListenerError {
     #[error("invalid listener `{0}`: use NAME://host:port, for example PLAINTEXT://127.0.0.1:9092")]
     Malformed(String),
     #[error(
-        "listener {0} has no security protocol: add {0}:PLAINTEXT (or SSL, SASL_PLAINTEXT, SASL_SSL) to listener.security.protocol.map"
+        "listener {name} has no security protocol: add {name}:{protocol} to listener.security.protocol.map",
+        name = .0,
+        protocol = SecurityProtocol::from_name(.0).map_or("PLAINTEXT (or SSL, SASL_PLAINTEXT, SASL_SSL)", SecurityProtocol::name)
     )]
     NoProtocol(String),
     #[error(

@@ -45,8 +45,9 @@ impl BrokerConfig {
         let map = names.iter().map(entry).collect::<Vec<_>>().join(",");
         Err(ConfigError::Conflict(format!(
             "No security protocol defined for listener {unmapped}. Other listeners use SSL or SASL, so it does not \
-             default to PLAINTEXT: set {PROTOCOL_MAP}={map} or, to leave it open to everyone who can connect, use \
-             {unmapped}:PLAINTEXT in that line"
+             default to PLAINTEXT: set {PROTOCOL_MAP}={map} and give that listener its users or certificates \
+             (docs/broker/security.md). In a cluster that already runs, write {unmapped}:PLAINTEXT in that line, which \
+             stays open to everyone who can connect until you have secured it on all nodes"
         )))
     }
 }
@@ -83,7 +84,7 @@ mod tests {
         let listeners = "listeners=PLAINTEXT://:1,SASL_SSL://:2,CONTROLLER://localhost:3";
         let line = format!("{PROTOCOL_MAP}=PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:SASL_SSL");
 
-        assert!(warnings(listeners).unwrap_err().contains(&format!("set {line} or")));
+        assert!(warnings(listeners).unwrap_err().contains(&format!("set {line} and")));
         assert_eq!(warnings(&format!("{listeners}\n{line}")), Ok(Vec::new()));
     }
 

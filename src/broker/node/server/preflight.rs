@@ -5,7 +5,6 @@ use super::assignors::validate_assignors;
 use super::authorizer::validate_authorizer;
 use super::certificates::Certificates;
 use crate::runtime::cluster::peers::security::PeerKind;
-use crate::runtime::security::authentication::strimzi_options;
 use crate::runtime::security::authentication::{Authenticator, unsigned_tokens};
 use logbus_config::BrokerConfig;
 use logbus_segment_objects::StorageSetup;
@@ -61,7 +60,6 @@ pub async fn check(config: &BrokerConfig) -> Preflight {
 pub fn security_warnings(config: &BrokerConfig) -> Vec<String> {
     let mut warnings = config.security_warnings();
     warnings.extend(unsigned_tokens::warnings(config));
-    warnings.extend(strimzi_options::warnings(config));
     warnings.extend(PeerKind::all(config).filter_map(|kind| kind.authentication_warning(config)));
     warnings
 }

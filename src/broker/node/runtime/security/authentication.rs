@@ -11,7 +11,7 @@ mod passwords;
 mod rules;
 mod stats;
 pub mod stored_passwords;
-pub(crate) mod strimzi_options;
+mod strimzi_options;
 pub(crate) mod unsigned_tokens;
 
 use std::collections::{BTreeMap, HashMap};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::bearer::BearerRules;
 use super::kerberos::{GSSAPI, KerberosRules};
-use super::unsigned_tokens;
+use super::{strimzi_options, unsigned_tokens};
 use logbus_client::security::{JaasFile, Sasl};
 use logbus_config::{BrokerConfig, java_classes};
 use logbus_credentials::PlainUsers;
@@ -217,9 +217,12 @@ fn bearer_rules(
     match handler {
         Some(class) if !JWKS_HANDLER_CLASSES.contains(&class) => Err(unsupported_handler("OAUTHBEARER", class)),
         // A listener that has keys keeps verifying, whatever is changed dynamically.
-        _ if checker.is_some() || verifies_signatures(config, listener) => checker
-            .map(|checker| BearerRules::Signed(Arc::clone(checker)))
-            .ok_or_else(|| "enabling OAUTHBEARER signature verification requires a restart".to_owned()),
+        _ if checker.is_some() || verifies_signatures(config, listener) => {
+            strimzi_options::check(config, listener)?;
+            checker
+                .map(|checker| BearerRules::Signed(Arc::clone(checker)))
+                .ok_or_else(|| "enabling OAUTHBEARER signature verification requires a restart".to_owned())
+        }
         _ => unsigned_tokens::rules(config, listener),
     }
 }

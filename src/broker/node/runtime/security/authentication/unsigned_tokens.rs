@@ -2,12 +2,16 @@
 //!
 //! It may only if its login module has `unsecured…` options and no others. Kafka's documentation sets up unsigned tokens
 //! with `unsecuredLoginStringClaim_sub` alone, so that counts. Beside other options it does not: configs for the handlers
-//! of Strimzi and Confluent have it only because Kafka's default login fails without it.
+//! of Strimzi and Confluent have it only because Kafka's default login fails without it. For the same
+//! reason, it does not count if an endpoint for verifying tokens is configured in the wrong place.
 
 use super::bearer::BearerRules;
 use super::rules::{Rules, check_without_keys, has_keys, jaas_config_name, login_modules};
-use super::sasl_listeners;
+use super::{sasl_listeners, strimzi_options};
 use logbus_config::BrokerConfig;
+
+/// The endpoints that Strimzi reads from system properties and from the environment.
+const STRIMZI_ENDPOINTS: [&str; 2] = ["oauth.jwks.endpoint.uri", "oauth.introspection.endpoint.uri"];
 
 /// Returns the rules for unsigned tokens, or an error if the listener does not ask for them.
 pub(super) fn rules(config: &BrokerConfig, listener: &str) -> Result<BearerRules, String> {
@@ -21,8 +25,28 @@ pub(super) fn rules(config: &BrokerConfig, listener: &str) -> Result<BearerRules
             let problem = format!("OAUTHBEARER has no JWKS URL, and the JAAS option {name} does not verify tokens");
             Err(refusal(listener, &problem))
         }
-        None => BearerRules::unsecured(module),
+        None => match misplaced_endpoint(config, listener) {
+            Some(name) => Err(format!(
+                "OAUTHBEARER would accept unsigned tokens, because {name} does not apply to it: set \
+                 listener.name.{}.sasl.oauthbearer.jwks.endpoint.url in the config file instead",
+                listener.to_ascii_lowercase()
+            )),
+            None => BearerRules::unsecured(module),
+        },
     }
+}
+
+/// Returns the name of a setting with an endpoint for verifying tokens, unless it belongs to another listener.
+fn misplaced_endpoint<'a>(config: &'a BrokerConfig, listener: &str) -> Option<&'a str> {
+    let is_for_other_listener = |name: &str| {
+        let mut others = sasl_listeners(config).filter(|other| *other != listener);
+        others.any(|other| name.starts_with(&format!("listener.name.{}.", other.to_ascii_lowercase())))
+    };
+    let is_endpoint = |name: &str| name.contains("jwks") && (name.ends_with("url") || name.ends_with("uri"));
+
+    let mut names = config.raw_values().filter(|(_, value)| !value.trim().is_empty()).map(|(name, _)| name);
+    let in_config = names.find(|name| is_endpoint(name) && !is_for_other_listener(name));
+    in_config.or_else(|| STRIMZI_ENDPOINTS.into_iter().find(|name| strimzi_options::is_in_environment(name)))
 }
 
 fn refusal(listener: &str, problem: &str) -> String {
@@ -97,6 +121,21 @@ mod tests {
                 assert_eq!(warnings(&config(&format!("{listeners}\n{fix}"))).count(), 1, "{fix}");
             }
         }
+    }
+
+    #[test]
+    fn a_jwks_url_with_a_wrong_prefix_does_not_leave_unsigned_tokens_on() {
+        let check = |lines: &str| rules(&config(&format!("{JAAS}={ASKING}\n{lines}=https://idp.example/keys")), "A");
+
+        for prefix in ["listener.name.A.", "listener.name.other."] {
+            let error = check(&format!("{prefix}sasl.oauthbearer.jwks.endpoint.url")).err().unwrap();
+            assert!(error.contains(prefix) && error.contains(URL), "{error}");
+        }
+
+        let beside = "listeners=A://127.0.0.1:1,B://127.0.0.1:2\n\
+                      listener.security.protocol.map=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT\n\
+                      listener.name.b.sasl.oauthbearer.jwks.endpoint.url";
+        assert!(check(beside).is_ok());
     }
 
     #[test]
