@@ -30,7 +30,7 @@ static USERS_UMASK: OnceLock<Mode> = OnceLock::new();
 pub enum Readers {
     /// Files are 0600 and directories 0700.
     Owner,
-    /// Files are 0640 and directories 0750.
+    /// With the usual umask, files are 0640 and directories 0750.
     Group,
     /// Only the user's umask applies.
     UsersChoice,
@@ -42,7 +42,7 @@ pub fn set_readers(readers: Readers) {
     let users = *USERS_UMASK.get_or_init(|| umask(private));
     umask(match readers {
         Readers::Owner => users | private,
-        Readers::Group => users | Mode::WGRP | Mode::RWXO,
+        Readers::Group => users | Mode::RWXO,
         Readers::UsersChoice => users,
     });
 }

@@ -157,14 +157,18 @@ fn both_format_commands_close_the_log_directory_but_not_its_parents() {
 }
 
 #[test]
-fn a_stricter_umask_stays_stricter() {
-    let home = open_home();
-    write_config(home.path(), "data");
-    let mut format = Command::new("sh");
-    format.args(["-c", r#"umask 077 && exec "$0" storage format --config server.properties --standalone"#]);
-    let result = run_with_stdin(format.arg(logbus([""; 0]).get_program()).current_dir(home.path()), "");
-    assert_eq!(result.code, 0, "{result:?}");
-    assert_closed(&home.path().join("data"), 0o077);
+fn the_umask_decides_what_the_group_may_do() {
+    for (umask, mode) in [("077", 0o600), ("002", 0o660)] {
+        let home = open_home();
+        write_config(home.path(), "data");
+        let script = format!(r#"umask {umask} && exec "$0" storage format --config server.properties --standalone"#);
+        let mut format = Command::new("sh");
+        format.args(["-c", &script]).arg(logbus([""; 0]).get_program());
+
+        let result = run_with_stdin(format.current_dir(home.path()), "");
+        assert_eq!(result.code, 0, "{result:?}");
+        assert_eq!(fs::metadata(home.path().join("data/meta.properties")).unwrap().mode() & 0o777, mode);
+    }
 }
 
 #[test]

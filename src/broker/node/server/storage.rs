@@ -45,7 +45,8 @@ pub(super) fn open(config: &BrokerConfig, cluster_id: &str) -> Result<LogDirs, L
     let log_dirs = config.log_dirs();
     for dir in log_dirs.iter().chain(Some(&metadata_dir).filter(|dir| !log_dirs.contains(dir))) {
         if let Err(StillOpen { path, error }) = close_log_dir(dir) {
-            warn!(path = %path.display(), %error, "cannot close existing data to other users; run `chmod -R o-rwx` on it as its owner");
+            let command = format!("chmod -R o-rwx {}", logbus_model::shell_word(&dir.to_string_lossy()));
+            warn!(path = %path.display(), %error, "other users can read data that this user cannot close; run `{command}` as root");
         }
     }
 

@@ -194,7 +194,7 @@ impl Tiering {
         let store = self.store.clone();
         self.tasks.spawn(async move {
             if let Ok(Err(StillOpen { path, error })) = logbus_tasks::spawn_blocking(move || store.close_to_others()).await {
-                tracing::warn!(path = %path.display(), %error, "cannot close existing remote segments to other users; run `chmod -R o-rwx` on it as its owner");
+                tracing::warn!(path = %path.display(), %error, "cannot close existing remote segments to other users; as root, run `chmod -R o-rwx` on the bucket's directory");
             }
         });
     }
