@@ -134,6 +134,9 @@ async fn check_nodes(
     to: Software,
     files: &[NodeConfig],
 ) -> Result<Vec<Finding>, OpsError> {
+    let needs_handover =
+        status.voters().count() > 1 && status.voters().any(|node| node.software != Some(Software::Logbus));
+
     let mut checked = Vec::new();
     let mut storage = Vec::new();
     for file in files {
@@ -141,7 +144,7 @@ async fn check_nodes(
             storage.push(file.storage_in_kafka());
             continue;
         }
-        let (findings, tiered) = file.check(status.voters().count()).await;
+        let (findings, tiered) = file.check(needs_handover).await;
         checked.push(findings);
         storage.push(tiered);
     }

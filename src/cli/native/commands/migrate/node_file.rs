@@ -42,7 +42,9 @@ impl NodeConfig {
     }
 
     fn parse(properties: Properties) -> Result<NodeConfig, String> {
-        if !properties.contains("process.roles") {
+        // A single logbus node needs no roles, but a file without listeners is probably a client's.
+        let is_single_node = properties.contains("listeners") && !properties.contains("zookeeper.connect");
+        if !properties.contains("process.roles") && !is_single_node {
             return Err("process.roles is not set, so this is not the file of a KRaft node".to_owned());
         }
         let (config, warnings) = BrokerConfig::from_properties(&properties).map_err(|e| e.to_string())?;
@@ -79,7 +81,8 @@ impl NodeConfig {
         NodeStorage { config: self.config.clone(), location: StorageConfig::location_in_kafka(&self.config) }
     }
 
-    pub(super) async fn check(&self, voter_count: usize) -> (NodeFile, NodeStorage) {
+    /// `needs_handover` is true if the node would have to start beside a voter that runs Kafka.
+    pub(super) async fn check(&self, needs_handover: bool) -> (NodeFile, NodeStorage) {
         let preflight = preflight::check(&self.config).await;
         let mut findings = self.check_plug_ins(preflight.plug_ins);
         findings.push(match preflight.authentication {
@@ -97,7 +100,7 @@ impl NodeConfig {
                     .with_hint("run this command where the node's keystore and truststore can be read"),
             ),
         }
-        if self.config.has_role(Role::Controller) && voter_count > 1 && !self.config.quorum_handover_enable() {
+        if self.config.has_role(Role::Controller) && needs_handover && !self.config.quorum_handover_enable() {
             findings.push(
                 Finding::new("handover", Health::Failed, "logbus would not start beside Kafka's voters")
                     .with_hint("add logbus.quorum.handover.enable=true to the file; Kafka ignores it"),
@@ -204,8 +207,17 @@ mod tests {
              controller.quorum.voters=1@k1:9093\nlisteners=PLAINTEXT://k1:9092,CONTROLLER://k1:9093\n\
              logbus.quorum.handover.enable=true\n{lines}"
         );
-        let (file, _) = block_on(NodeConfig::parse(Properties::parse_str(&text)).unwrap().check(3)).unwrap();
+        let (file, _) = block_on(NodeConfig::parse(Properties::parse_str(&text)).unwrap().check(true)).unwrap();
         file.findings.iter().filter(|f| f.health != Health::Ok).map(|f| (f.check, f.health)).collect()
+    }
+
+    #[test]
+    fn accepts_the_file_of_a_single_logbus_node_but_not_that_of_a_client_or_for_zookeeper() {
+        let is_accepted = |text: &str| NodeConfig::parse(Properties::parse_str(text)).is_ok();
+
+        assert!(is_accepted("listeners=SASL_SSL://localhost:9092"));
+        assert!(!is_accepted("bootstrap.servers=k1:9092"));
+        assert!(!is_accepted("listeners=PLAINTEXT://k1:9092\nzookeeper.connect=z:2181"));
     }
 
     #[test]

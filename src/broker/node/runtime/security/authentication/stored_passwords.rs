@@ -4,19 +4,24 @@ use crate::runtime::broker::Broker;
 use crate::runtime::security::origin::Origin;
 use logbus_credentials::ScramCredential;
 use logbus_model::{ScramMechanism, Uuid};
-use logbus_wire::messages::alter_user_scram_credentials::{
-    AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
-};
+use logbus_wire::messages::alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramCredentialUpsertion};
 
-/// Gives the password `new` to each credential of `user` that has the password `old`, or deletes it if there is no `new`.
+const MECHANISMS: [ScramMechanism; 2] = [ScramMechanism::Sha256, ScramMechanism::Sha512];
+
+/// Returns whether a credential of `user` has this password.
+pub fn is_stored(broker: &Broker, user: &str, password: &str) -> bool {
+    MECHANISMS.into_iter().any(|mechanism| has_password(broker, mechanism, user, password))
+}
+
+/// Gives the password `new` to each credential of `user` that has the password `old`.
 /// Returns whether there was such a credential.
 ///
 /// # Errors
 /// Returns the reason for which the controller did not make a change.
-pub async fn replace(broker: &Broker, user: &str, old: &str, new: Option<&str>) -> Result<bool, String> {
+pub async fn replace(broker: &Broker, user: &str, old: &str, new: &str) -> Result<bool, String> {
     let origin = Origin::internal(&broker.config);
     let mut is_replaced = false;
-    for mechanism in [ScramMechanism::Sha256, ScramMechanism::Sha512] {
+    for mechanism in MECHANISMS {
         if !has_password(broker, mechanism, user, old) {
             continue;
         }
@@ -42,19 +47,13 @@ fn has_password(broker: &Broker, mechanism: ScramMechanism, user: &str, password
     )
 }
 
-fn request(mechanism: ScramMechanism, user: &str, password: Option<&str>) -> AlterUserScramCredentialsRequest {
+fn request(mechanism: ScramMechanism, user: &str, password: &str) -> AlterUserScramCredentialsRequest {
     let mut request = AlterUserScramCredentialsRequest::default();
-    let name = user.to_owned();
-    let Some(password) = password else {
-        request.deletions.push(ScramCredentialDeletion { name, mechanism: mechanism.code() });
-        return request;
-    };
-
     let salt: Vec<u8> = [Uuid::random(), Uuid::random()].iter().flat_map(|id| id.0.to_be_bytes()).collect();
     let iterations = ScramMechanism::MIN_ITERATIONS;
     let salted_password = mechanism.salted_password(password.as_bytes(), &salt, iterations);
     request.upsertions.push(ScramCredentialUpsertion {
-        name,
+        name: user.to_owned(),
         mechanism: mechanism.code(),
         iterations,
         salt: salt.into(),

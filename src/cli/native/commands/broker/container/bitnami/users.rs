@@ -55,8 +55,15 @@ impl NodeRole {
 /// A user whose stored SCRAM credentials must not have the default password.
 pub(in super::super) struct StoredPassword {
     pub(super) user: String,
-    /// The password of the variables. Without one, the credential is deleted.
-    pub(super) replacement: Option<String>,
+    pub(super) replacement: Replacement,
+}
+
+/// What becomes of a stored credential that has the default password.
+pub(super) enum Replacement {
+    /// It gets the password of the variables.
+    Password(String),
+    /// The node does not start until this variable has a password, because clients may have no other user.
+    Missing { variable: &'static str },
 }
 
 /// The users of one node.
@@ -158,19 +165,31 @@ impl<'a> Users<'a> {
         }
         let of_node = |role: NodeRole| (role.user_name(self.variables), self.variables.get(role.password_variable()));
         let mut users = Vec::from(NodeRole::ALL.map(of_node));
-        users.extend(clients.into_iter().zip(self.entries(&CLIENT_PASSWORDS).into_iter().map(Some)));
-        users.push((DEFAULT_USER, None));
+        let passwords = self.entries(&CLIENT_PASSWORDS).into_iter().map(Some).chain(std::iter::repeat(None));
+        users.extend(clients.into_iter().zip(passwords));
 
         let mut stored: Vec<StoredPassword> = Vec::new();
         for (name, _) in &users {
             let passwords: Vec<&str> =
                 users.iter().filter(|(other, _)| other == name).filter_map(|(_, password)| *password).collect();
             if !passwords.contains(&DEFAULT_PASSWORD) && stored.iter().all(|known| known.user != *name) {
-                let replacement = passwords.first().map(|password| (*password).to_owned());
+                let replacement = match passwords.first() {
+                    Some(password) => Replacement::Password((*password).to_owned()),
+                    None => Replacement::Missing { variable: self.password_variable(name) },
+                };
                 stored.push(StoredPassword { user: (*name).to_owned(), replacement });
             }
         }
         stored
+    }
+
+    /// Returns the variable that would give a user its password.
+    fn password_variable(&self, user: &str) -> &'static str {
+        let is_client = self.entries(&CLIENT_USERS).is_empty() && user == DEFAULT_USER;
+        match NodeRole::ALL.into_iter().find(|role| !is_client && role.user_name(self.variables) == user) {
+            Some(role) => role.password_variable(),
+            None => "KAFKA_CLIENT_PASSWORDS",
+        }
     }
 
     /// Returns a warning if clients may expect the default user, which does not exist.
@@ -183,7 +202,7 @@ impl<'a> Users<'a> {
     }
 }
 
-fn default_password_error(user: &str) -> CliError {
+pub(super) fn default_password_error(user: &str) -> CliError {
     CliError::failed(format!(
         "SASL user {user} would have the default password of Bitnami's image, although other passwords are chosen"
     ))
@@ -196,7 +215,11 @@ mod tests {
     fn stored(pairs: &[(&str, &str)]) -> Vec<String> {
         let variables = Variables::of(pairs);
         let stored = Users::of(&variables, &Properties::new()).stored_passwords();
-        stored.iter().map(|each| format!("{}={}", each.user, each.replacement.as_deref().unwrap_or("-"))).collect()
+        let describe = |StoredPassword { user, replacement }| match replacement {
+            Replacement::Password(password) => format!("{user}={password}"),
+            Replacement::Missing { variable } => format!("{user} needs {variable}"),
+        };
+        stored.into_iter().map(describe).collect()
     }
 
     #[test]
@@ -204,8 +227,12 @@ mod tests {
         let ann = [("KAFKA_CLIENT_USERS", "ann"), ("KAFKA_CLIENT_PASSWORDS", "a")];
 
         assert_eq!(stored(&[]), [""; 0]);
-        assert_eq!(stored(&ann), ["user=-", "controller_user=-", "ann=a"]);
-        assert_eq!(stored(&ann[1..]), ["user=a", "controller_user=-"]);
-        assert_eq!(stored(&[ann[1], ("KAFKA_INTER_BROKER_PASSWORD", "bitnami")]), ["controller_user=-"]);
+        let controller = "controller_user needs KAFKA_CONTROLLER_PASSWORD";
+        assert_eq!(stored(&ann), ["user needs KAFKA_INTER_BROKER_PASSWORD", controller, "ann=a"]);
+        assert_eq!(stored(&ann[1..]), ["user=a", controller]);
+        assert_eq!(stored(&[ann[1], ("KAFKA_INTER_BROKER_PASSWORD", "bitnami")]), [controller]);
+
+        let only_controller = stored(&[("KAFKA_CONTROLLER_PASSWORD", "c")]);
+        assert_eq!(only_controller, ["user needs KAFKA_CLIENT_PASSWORDS", "controller_user=c"]);
     }
 }
