@@ -179,12 +179,12 @@ def plant(configs: dict[str, Any], nodes: int, has_authorizer: bool, resources: 
     def has_committed() -> bool:
         try:
             commit(admin, resources.group, topics, 2)
-        except KafkaException:
+        except KafkaException, TimeoutError:
             # The coordinator is still loading.
             return False
         return True
 
-    wait_until("the group has offsets", has_committed, TIMEOUT)
+    wait_until("the group has offsets", has_committed)
     set_config(admin, ResourceType.BROKER, "1", "log.retention.ms", "999000000")
     if has_authorizer:
         guard = allow(ResourceType.TOPIC, resources.topics[GUARDED], "alice", AclOperation.READ)
