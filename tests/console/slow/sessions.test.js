@@ -1,8 +1,8 @@
 // Checks that no state outlives its session or its cluster. The tests share one cluster, which the daemon has twice.
 
 import assert from "node:assert/strict";
-import { newPage, open } from "./support/browser.js";
-import { assertSound, dialog, expectFailedRequests, page, press, see, setUp, test } from "./support/harness.js";
+import { newPage, open } from "../support/browser.js";
+import { assertSound, dialog, expectFailedRequests, page, press, see, setUp, test } from "../support/harness.js";
 
 /** The bcrypt hash of `secret`. */
 const HASH = "$2b$05$mcL.57Ga0qhR33Wiw7K/9eUYQClK3ATcjq1JFKzoRY6XbUbD2AY6W";
