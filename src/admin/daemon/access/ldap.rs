@@ -13,6 +13,7 @@ mod failure;
 mod filter;
 mod password_policy;
 mod passwords;
+mod service_account;
 #[cfg(test)]
 mod tests;
 

@@ -29,6 +29,7 @@ pub(super) struct LoginCache<T> {
     logins: Mutex<HashMap<String, (Arc<T>, Instant)>>,
     sign_ins: Arc<Semaphore>,
     key: SecretKey,
+    idle_timeout: Duration,
 }
 
 impl<T> LoginCache<T> {
@@ -37,7 +38,13 @@ impl<T> LoginCache<T> {
             logins: Mutex::default(),
             sign_ins: Arc::new(Semaphore::new(MAX_CONCURRENT_SIGN_INS)),
             key: SecretKey::generate()?,
+            idle_timeout: IDLE_TIMEOUT,
         })
+    }
+
+    /// Creates a cache that forgets credentials only when it is full.
+    pub(super) fn without_idle_timeout() -> Result<LoginCache<T>, String> {
+        Ok(LoginCache { idle_timeout: Duration::MAX, ..LoginCache::new()? })
     }
 
     /// Returns the key of these credentials in the cache.
@@ -64,13 +71,13 @@ impl<T> LoginCache<T> {
     {
         let mut logins = self.logins.lock();
         let login = logins.get(digest).map(|(login, _)| Arc::clone(login)).unwrap_or_default();
-        insert(&mut logins, digest, &login);
+        insert(&mut logins, digest, &login, self.idle_timeout);
         login
     }
 
     /// Adds a login, or records that it was used.
     pub(super) fn remember(&self, digest: &str, login: &Arc<T>) {
-        insert(&mut self.logins.lock(), digest, login);
+        insert(&mut self.logins.lock(), digest, login, self.idle_timeout);
     }
 
     pub(super) fn forget(&self, digest: &str) {
@@ -78,13 +85,13 @@ impl<T> LoginCache<T> {
     }
 }
 
-fn insert<T>(logins: &mut HashMap<String, (Arc<T>, Instant)>, digest: &str, login: &Arc<T>) {
+fn insert<T>(logins: &mut HashMap<String, (Arc<T>, Instant)>, digest: &str, login: &Arc<T>, idle_timeout: Duration) {
     let now = Instant::now();
     if logins.insert(digest.to_owned(), (Arc::clone(login), now)).is_some() {
         return;
     }
 
-    logins.retain(|_, (_, last_used)| now - *last_used < IDLE_TIMEOUT);
+    logins.retain(|_, (_, last_used)| now - *last_used < idle_timeout);
     let oldest = logins.iter().min_by_key(|(_, (_, last_used))| *last_used).map(|(digest, _)| digest.clone());
     if let Some(oldest) = oldest
         && logins.len() > MAX_LOGINS

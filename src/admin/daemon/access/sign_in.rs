@@ -64,13 +64,14 @@ fn document(daemon: &Daemon, identity: Option<&Identity>, has_session: bool) -> 
 async fn describe(State(daemon): State<Daemon>, request: Parts) -> Response {
     match identify(&daemon, &request).await {
         Ok(caller) => document(&daemon, Some(&caller.identity), caller.has_session),
-        // Signing in cannot help this caller, so the console shows the reason instead of a form.
-        Err(problem)
-            if problem.status() == StatusCode::FORBIDDEN && daemon.sessions().find(&request.headers).is_none() =>
-        {
+        Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => document(&daemon, None, false),
+        Err(problem) => {
+            // The console must not look signed out while its session can come back to life.
+            if problem.status() == StatusCode::FORBIDDEN {
+                daemon.sessions().end(&request.headers);
+            }
             problem.into_response()
         }
-        Err(_) => document(&daemon, None, false),
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use ldap3::controls::{Control, ControlType, PagedResults};
 use ldap3::{Ldap, LdapConnAsync, LdapError, LdapResult};
 use ldap3::{Scope, SearchEntry, SearchOptions, SearchResult};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use super::config::{GroupSearch, LdapConfig, Server, UserSearch};
@@ -14,6 +15,7 @@ use super::dn::Dn;
 use super::entry::UserEntry;
 use super::failure::{Failure, Refusal, Step, describe};
 use super::password_policy::{self, Notice};
+use super::service_account::Rejection;
 use logbus_client::Secret;
 use logbus_model::TimestampMs;
 
@@ -41,6 +43,8 @@ pub(super) struct Directory {
     preferred: AtomicUsize,
     bind_dn: String,
     bind_password: Secret,
+    /// For each server, its last rejection of that password. The lock keeps concurrent binds from all being rejected.
+    service_rejections: Vec<Mutex<Option<Rejection>>>,
     users: UserSearch,
     groups: Option<GroupSearch>,
     timeout: Duration,
@@ -60,8 +64,11 @@ pub(super) enum Verdict {
 impl Directory {
     pub(super) fn new(config: LdapConfig) -> Result<Directory, String> {
         config.check_service_account()?;
+        let servers = config.servers()?;
+
         Ok(Directory {
-            servers: config.servers()?,
+            service_rejections: servers.iter().map(|_| Mutex::default()).collect(),
+            servers,
             preferred: AtomicUsize::new(0),
             users: config.user_search()?,
             groups: config.group_search()?,
@@ -234,11 +241,25 @@ impl Connection<'_> {
     }
 
     async fn bind_service_account(&mut self) -> Result<(), Failure> {
-        let directory = self.target.directory;
+        let Target { directory, index, .. } = self.target;
+        let lock = async { Ok(directory.service_rejections[index].lock().await) };
+        let mut last_rejection = self.target.run(Step::ServiceBind, lock).await?;
+
+        let rejection = Rejection::of(&directory.bind_password, Instant::now());
+        if last_rejection.as_ref().is_some_and(|earlier| rejection.repeats(earlier)) {
+            let cause = format!(
+                "{} has rejected access.ldap.bind_password with invalidCredentials; it is sent again when its file \
+                 changes, after a restart, or an hour later",
+                self.target.url()
+            );
+            return Err(Failure::unavailable(Step::ServiceBind, cause));
+        }
+
         let password = directory.bind_password.read("access.ldap.bind_password");
         let password = password.map_err(|cause| Failure::unavailable(Step::ServiceBind, cause))?;
 
         let result = self.target.run(Step::ServiceBind, self.ldap.simple_bind(&directory.bind_dn, &password)).await?;
+        *last_rejection = (result.rc == INVALID_CREDENTIALS).then_some(rejection);
         self.target.check_success(Step::ServiceBind, &result)
     }
 

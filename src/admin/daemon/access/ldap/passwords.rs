@@ -1,7 +1,7 @@
 //! Decides when a password is sent to the directory.
 //!
 //! Each sign-in with the form is one bind. HTTP Basic has no session, so its bind is reused for a few minutes. A
-//! password that was rejected is not sent again while a client keeps retrying, because that would lock the account.
+//! password that was rejected is not sent again for a client that retries, because that would lock the account.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -18,9 +18,8 @@ use crate::access::login_cache::LoginCache;
 
 /// How long HTTP Basic reuses a bind. A one-time password is valid here for that long.
 pub(super) const BASIC_LIFETIME: Duration = Duration::from_secs(5 * 60);
-/// How long HTTP Basic must not present a rejected password before it is sent again.
-pub(super) const BASIC_QUIET_TIME: Duration = Duration::from_secs(3600);
-/// The same for the form. It is shorter, so that a user can recover from a rejection that was the directory's error.
+/// How long the form must not present a rejected password before it is sent again. The rejection may have been the
+/// directory's error. HTTP Basic has no such time, because a directory may count a script's failures for days.
 pub(super) const FORM_QUIET_TIME: Duration = Duration::from_secs(5 * 60);
 /// The pause after a bind that did not show whether the password is right.
 pub(super) const RETRY_BACKOFF: Duration = Duration::from_secs(30);
@@ -30,6 +29,8 @@ pub(super) struct Passwords {
     directory: Arc<Directory>,
     /// Concurrent requests with the same credentials wait for the lock, and share one bind.
     histories: LoginCache<Mutex<History>>,
+    /// The binds that failed, by DN and password, because many spellings of a name find the same entry.
+    failures: LoginCache<Mutex<Option<FailedBind>>>,
 }
 
 #[derive(Default)]
@@ -40,7 +41,6 @@ struct History {
     basic: Option<BasicBind>,
     /// The binds that are still in use.
     binds: Vec<Weak<LdapBind>>,
-    failed: Option<FailedBind>,
 }
 
 struct BasicBind {
@@ -58,8 +58,8 @@ struct FailedBind {
 }
 
 enum Hold {
-    /// The directory rejected the password itself. Each retry extends the time of its own kind.
-    WhileRetried { form_until: Instant, basic_until: Instant },
+    /// The directory rejected the password. Each retry with the form starts the quiet time again.
+    Rejected { form_until: Instant, quiet_time: Duration },
     /// The password may be right.
     Until(Instant),
 }
@@ -67,14 +67,13 @@ enum Hold {
 impl Hold {
     /// Records a retry, and returns whether it must be refused without a bind.
     fn refuses_retry(&mut self, via: Via, now: Instant) -> bool {
-        let (until, quiet_time) = match (self, via) {
-            (Hold::Until(until), _) => return now < *until,
-            (Hold::WhileRetried { form_until, .. }, Via::Form) => (form_until, FORM_QUIET_TIME),
-            (Hold::WhileRetried { basic_until, .. }, Via::Header) => (basic_until, BASIC_QUIET_TIME),
-        };
-        let is_refused = now < *until;
-        *until = now + quiet_time;
-        is_refused
+        match (self, via) {
+            (Hold::Until(until), _) => now < *until,
+            (Hold::Rejected { .. }, Via::Header) => true,
+            (Hold::Rejected { form_until, quiet_time }, Via::Form) => {
+                now < std::mem::replace(form_until, now + *quiet_time)
+            }
+        }
     }
 }
 
@@ -88,7 +87,7 @@ struct Attempt {
 
 impl Passwords {
     pub(super) fn new(directory: Arc<Directory>) -> Result<Passwords, String> {
-        Ok(Passwords { directory, histories: LoginCache::new()? })
+        Ok(Passwords { directory, histories: LoginCache::new()?, failures: LoginCache::without_idle_timeout()? })
     }
 
     /// Returns a bind with these credentials.
@@ -156,7 +155,9 @@ impl Passwords {
         let Attempt { user, password, via, now } = attempt;
         let (connection, entry) = self.directory.find_user(user).await?;
 
-        if let Some(failed) = &mut history.failed
+        let digest = self.failures.digest(&entry.dn, password);
+        let mut last_failure = self.failures.get_or_default(&digest).lock_owned().await;
+        if let Some(failed) = &mut *last_failure
             && !entry.may_accept_since(&failed.entry)
             && failed.hold.refuses_retry(*via, *now)
         {
@@ -170,6 +171,8 @@ impl Passwords {
             Verdict::Accepted { is_grace_login } => {
                 let bind = Arc::new(LdapBind::new(user, entry));
                 history.add_bind(&bind);
+                *last_failure = None;
+                self.failures.forget(&digest);
                 // A password from the form is not reused, because it may be a one-time password.
                 if *via == Via::Header {
                     let expires_at = *now + BASIC_LIFETIME;
@@ -178,20 +181,19 @@ impl Passwords {
                 return Ok(bind);
             }
             Verdict::Rejected(failure) => {
-                let form_until = *now + FORM_QUIET_TIME;
-                let basic_until = *now + BASIC_QUIET_TIME;
-                (failure, Hold::WhileRetried { form_until, basic_until })
+                // OpenLDAP rejects the right password of a locked account too, and still shows a lock that has ended.
+                let quiet_time = if entry.blocks.is_empty() { FORM_QUIET_TIME } else { RETRY_BACKOFF };
+                (failure, Hold::Rejected { form_until: *now + quiet_time, quiet_time })
             }
             Verdict::Undecided(failure) => (failure, Hold::Until(*now + started.elapsed() + RETRY_BACKOFF)),
         };
-        history.failed = Some(FailedBind { refusal: failure.refusal(), entry, hold });
+        *last_failure = Some(FailedBind { refusal: failure.refusal(), entry, hold });
         Err(failure)
     }
 }
 
 impl History {
     fn add_bind(&mut self, bind: &Arc<LdapBind>) {
-        self.failed = None;
         self.binds.retain(|bind| bind.strong_count() > 0);
         self.binds.push(Arc::downgrade(bind));
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use self::server::{GROUPS, PEOPLE, Server};
-use super::passwords::{BASIC_LIFETIME, BASIC_QUIET_TIME, FORM_QUIET_TIME, RETRY_BACKOFF};
+use super::passwords::{BASIC_LIFETIME, FORM_QUIET_TIME, RETRY_BACKOFF};
 use super::*;
 use crate::access::ClusterGrant;
 use crate::access::login_cache::RECHECK_INTERVAL;
@@ -190,11 +190,44 @@ async fn a_wrong_password_is_sent_once_while_clients_retry() {
         assert_eq!(daemon.form("wrong").await, 401);
     }
     for _ in 0..4 {
-        daemon.skip(BASIC_QUIET_TIME / 2);
+        daemon.skip(Duration::from_secs(24 * 3600));
         assert_eq!(daemon.basic("wrong").await, 401);
     }
     assert_eq!(server.user_binds(), 1);
     assert_eq!(daemon.basic("right").await, 200);
+}
+
+#[tokio::test]
+async fn a_wrong_password_is_sent_once_for_all_spellings_of_the_name() {
+    let (server, daemon) = start().await;
+    for user in ["ann", "Ann", "ANN"] {
+        assert_eq!(status(&daemon.ldap.verify(user, "wrong", Via::Header, &daemon.grants, Instant::now()).await), 401);
+    }
+    assert_eq!(server.user_binds(), 1);
+}
+
+#[tokio::test]
+async fn the_form_soon_retries_a_password_that_was_rejected_during_a_lock() {
+    let (server, mut daemon) = start().await;
+    server.set("pwdAccountLockedTime", "20210101000000Z");
+    server.state().password = "none";
+    assert_eq!(daemon.form("right").await, 401);
+
+    server.state().password = "right";
+    daemon.skip(RETRY_BACKOFF);
+    assert_eq!(daemon.form("right").await, 200);
+}
+
+#[tokio::test]
+async fn a_rejected_service_password_is_not_sent_again_or_to_another_server() {
+    let [first, second] = [Server::start().await, Server::start().await];
+    let daemon = Daemon::new(&[&first, &second]);
+    first.state().rejects_service_account = true;
+    assert_eq!(daemon.basic("right").await, 503);
+
+    first.state().rejects_service_account = false;
+    assert_eq!(daemon.basic("right").await, 503);
+    assert_eq!(second.state().connections, 0);
 }
 
 #[tokio::test]
@@ -300,11 +333,6 @@ async fn no_other_server_is_tried_after_a_rejection_or_a_lost_response() {
     let mut daemon = Daemon::new(&[&first, &second]);
     assert_eq!(daemon.basic("wrong").await, 401);
 
-    first.state().rejects_service_account = true;
-    assert_eq!(daemon.basic("right").await, 503);
-    assert_eq!(second.state().connections, 0);
-
-    first.state().rejects_service_account = false;
     first.state().drops_user_bind = true;
     assert_eq!([daemon.basic("right").await, daemon.basic("right").await], [503, 503]);
     assert_eq!([first.user_binds(), second.user_binds()], [2, 0]);

@@ -62,7 +62,7 @@ export function signInView({ methods }, providerError) {
       null,
       h("img", { src: "web/icon.svg", alt: "" }),
       h("h1", null, "Sign in to logbus"),
-      h("div.slot", { role: "alert" }, error && notice("fail", capitalized(error))),
+      h("div.slot", { role: "alert" }, error && notice("fail", capitalized(error.replaceAll("`", "")))),
       methods.includes("oidc") &&
         h("a.button.primary", { href: `api/oidc/login?${next}` }, "Continue with single sign-on"),
       methods.includes("password") &&
