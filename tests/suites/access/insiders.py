@@ -32,7 +32,7 @@ def with_credentials(client: Client, plan: Plan, security: Security) -> Client |
 def has_public_metrics(plan: Plan) -> bool:
     if plan.start not in ADMINS:
         return not (plan.daemon == Daemon.NAMED_LISTENER and plan.is_secured)
-    if plan.daemon == Daemon.DEFAULT:
+    if plan.daemon in (Daemon.DEFAULT, Daemon.EXPOSED):
         return not plan.is_secured and plan.start not in (Start.TUNNEL, Start.PROXY)
     return plan.daemon == Daemon.PUBLIC_METRICS
 

@@ -116,6 +116,7 @@ class Plan:
 
     def kinds(self) -> list[str]:
         """Returns the features of the deployment, without the steps."""
+        has_acls_for_anonymous = self.authorizer != Authorizer.NONE and self.controller != Controller.PLAINTEXT
         optional = {
             "TLS": self.has_tls,
             f"PLAINTEXT listener {self.open_listener}": self.open_listener,
@@ -123,6 +124,7 @@ class Plan:
             "audit file": self.has_audit_file,
             str(self.mistake): self.mistake,
             "upgrade": self.is_upgraded,
+            "ACLs for anonymous clients": self.open_listener and has_acls_for_anonymous,
         }
         always = [
             self.start,
