@@ -74,7 +74,7 @@ pub enum ListenerError {
     #[error(
         "listener {name} has no security protocol: add {name}:{protocol} to listener.security.protocol.map",
         name = .0,
-        protocol = SecurityProtocol::from_name(.0).map_or("PLAINTEXT (or SSL, SASL_PLAINTEXT, SASL_SSL)", SecurityProtocol::name)
+        protocol = SecurityProtocol::from_name(.0).map_or("PROTOCOL (SASL_SSL, SASL_PLAINTEXT, SSL, or PLAINTEXT for no security)", SecurityProtocol::name)
     )]
     NoProtocol(String),
     #[error(

@@ -147,7 +147,7 @@ fn a_chosen_password_ends_bitnamis_default_also_on_an_existing_volume() {
     });
 
     let refused = command_result(node("other-user", &ann).output().unwrap());
-    assert!(refused.code == 1 && refused.err.contains("set KAFKA_INTER_BROKER_PASSWORD"), "{refused:?}");
+    assert!(refused.code == 1 && refused.err.contains("in KAFKA_INTER_BROKER_PASSWORD"), "{refused:?}");
     run(node("other-user", &[ann[0], ann[1], ("KAFKA_INTER_BROKER_PASSWORD", "chosen")]), &|| {
         assert_eq!(accepts("user", "chosen"), [true; 2]);
         assert_eq!(accepts("user", "bitnami"), [false; 2]);

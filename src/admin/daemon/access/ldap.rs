@@ -13,7 +13,6 @@ mod failure;
 mod filter;
 mod password_policy;
 mod passwords;
-mod service_account;
 #[cfg(test)]
 mod tests;
 

@@ -74,7 +74,7 @@ fn invalid_value_error_names_the_setting_and_the_rule() {
     );
     assert!(matches!(read("node.id=1\nbroker.id=2"), Err(ConfigError::TwoIds { node: 1, broker: 2 })));
     assert!(matches!(read("logbus.admin.listener=8082"), Err(ConfigError::AdminListener(_))));
-    assert!(read("logbus.admin.listener=OTHER://:8082").unwrap_err().to_string().contains("add OTHER:PLAINTEXT"));
+    assert!(read("logbus.admin.listener=OTHER://:8082").unwrap_err().to_string().contains("add OTHER:PROTOCOL"));
     let unmapped = read("listeners=SASL_SSL://:1\nlistener.security.protocol.map=CONTROLLER:PLAINTEXT").unwrap_err();
     assert!(unmapped.to_string().contains("add SASL_SSL:SASL_SSL to"), "{unmapped}");
     assert!(matches!(read("broker.heartbeat.interval.ms=60000"), Err(ConfigError::Order { .. })));

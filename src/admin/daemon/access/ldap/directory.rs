@@ -15,7 +15,7 @@ use super::dn::Dn;
 use super::entry::UserEntry;
 use super::failure::{Failure, Refusal, Step, describe};
 use super::password_policy::{self, Notice};
-use super::service_account::Rejection;
+use crate::file_version::FileVersion;
 use logbus_client::Secret;
 use logbus_model::TimestampMs;
 
@@ -43,11 +43,19 @@ pub(super) struct Directory {
     preferred: AtomicUsize,
     bind_dn: String,
     bind_password: Secret,
-    /// For each server, its last rejection of that password. The lock keeps concurrent binds from all being rejected.
-    service_rejections: Vec<Mutex<Option<Rejection>>>,
+    /// For each server, the version of that password which it has rejected. Every request needs this bind, so repeating a
+    /// rejected one would lock the account within seconds. The lock keeps concurrent binds from all being rejected.
+    service_rejections: Vec<Mutex<Option<PasswordVersion>>>,
     users: UserSearch,
     groups: Option<GroupSearch>,
     timeout: Duration,
+}
+
+/// Identifies the service account's password without holding it.
+#[derive(PartialEq, Eq)]
+enum PasswordVersion {
+    Fixed,
+    File(FileVersion),
 }
 
 /// The outcome of a bind as a user.
@@ -245,11 +253,14 @@ impl Connection<'_> {
         let lock = async { Ok(directory.service_rejections[index].lock().await) };
         let mut last_rejection = self.target.run(Step::ServiceBind, lock).await?;
 
-        let rejection = Rejection::of(&directory.bind_password, Instant::now());
-        if last_rejection.as_ref().is_some_and(|earlier| rejection.repeats(earlier)) {
+        let version = match &directory.bind_password {
+            Secret::Text(_) => PasswordVersion::Fixed,
+            Secret::File(path) => PasswordVersion::File(FileVersion::of(path)),
+        };
+        if last_rejection.as_ref() == Some(&version) {
             let cause = format!(
                 "{} has rejected access.ldap.bind_password with invalidCredentials; it is sent again when its file \
-                 changes, after a restart, or an hour later",
+                 changes, or after a restart",
                 self.target.url()
             );
             return Err(Failure::unavailable(Step::ServiceBind, cause));
@@ -259,7 +270,7 @@ impl Connection<'_> {
         let password = password.map_err(|cause| Failure::unavailable(Step::ServiceBind, cause))?;
 
         let result = self.target.run(Step::ServiceBind, self.ldap.simple_bind(&directory.bind_dn, &password)).await?;
-        *last_rejection = (result.rc == INVALID_CREDENTIALS).then_some(rejection);
+        *last_rejection = (result.rc == INVALID_CREDENTIALS).then_some(version);
         self.target.check_success(Step::ServiceBind, &result)
     }
 

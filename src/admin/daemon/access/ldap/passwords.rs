@@ -59,7 +59,10 @@ struct FailedBind {
 
 enum Hold {
     /// The directory rejected the password. Each retry with the form starts the quiet time again.
-    Rejected { form_until: Instant, quiet_time: Duration },
+    Rejected { form_until: Instant },
+    /// It did so while the entry showed a lock. OpenLDAP then rejects the right password too, and it still shows a lock
+    /// that has ended.
+    RejectedWhileLocked { form_until: Instant },
     /// The password may be right.
     Until(Instant),
 }
@@ -69,10 +72,9 @@ impl Hold {
     fn refuses_retry(&mut self, via: Via, now: Instant) -> bool {
         match (self, via) {
             (Hold::Until(until), _) => now < *until,
-            (Hold::Rejected { .. }, Via::Header) => true,
-            (Hold::Rejected { form_until, quiet_time }, Via::Form) => {
-                now < std::mem::replace(form_until, now + *quiet_time)
-            }
+            (_, Via::Header) => true,
+            (Hold::Rejected { form_until }, Via::Form) => now < std::mem::replace(form_until, now + FORM_QUIET_TIME),
+            (Hold::RejectedWhileLocked { form_until }, Via::Form) => now < *form_until,
         }
     }
 }
@@ -180,11 +182,10 @@ impl Passwords {
                 }
                 return Ok(bind);
             }
-            Verdict::Rejected(failure) => {
-                // OpenLDAP rejects the right password of a locked account too, and still shows a lock that has ended.
-                let quiet_time = if entry.blocks.is_empty() { FORM_QUIET_TIME } else { RETRY_BACKOFF };
-                (failure, Hold::Rejected { form_until: *now + quiet_time, quiet_time })
+            Verdict::Rejected(failure) if entry.blocks.is_empty() => {
+                (failure, Hold::Rejected { form_until: *now + FORM_QUIET_TIME })
             }
+            Verdict::Rejected(failure) => (failure, Hold::RejectedWhileLocked { form_until: *now + RETRY_BACKOFF }),
             Verdict::Undecided(failure) => (failure, Hold::Until(*now + started.elapsed() + RETRY_BACKOFF)),
         };
         *last_failure = Some(FailedBind { refusal: failure.refusal(), entry, hold });

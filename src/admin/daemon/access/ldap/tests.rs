@@ -214,7 +214,9 @@ async fn the_form_soon_retries_a_password_that_was_rejected_during_a_lock() {
     assert_eq!(daemon.form("right").await, 401);
 
     server.state().password = "right";
-    daemon.skip(RETRY_BACKOFF);
+    daemon.skip(RETRY_BACKOFF / 2);
+    daemon.form("right").await;
+    daemon.skip(RETRY_BACKOFF / 2);
     assert_eq!(daemon.form("right").await, 200);
 }
 

@@ -22,7 +22,9 @@ pub(in super::super) async fn replace_default_passwords(
         let replacement = match replacement {
             Replacement::Password(password) => password,
             Replacement::Missing { variable } if stored_passwords::is_stored(broker, user, DEFAULT_PASSWORD) => {
-                return Err(default_password_error(user).with_hint(format!("set {variable}, which replaces it")));
+                return Err(
+                    default_password_error(user).with_hint(format!("give this user a new password in {variable}"))
+                );
             }
             Replacement::Missing { .. } => continue,
         };

@@ -11,6 +11,7 @@ use logbus_model::{Properties, Uuid};
 
 pub(super) const DEFAULT_PASSWORD: &str = "bitnami";
 const DEFAULT_USER: &str = "user";
+const DEFAULT_CONTROLLER_USER: &str = "controller_user";
 pub(super) const CLIENT_USERS: [&str; 2] = ["KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS"];
 const CLIENT_PASSWORDS: [&str; 2] = ["KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS"];
 
@@ -40,7 +41,7 @@ impl NodeRole {
     fn user_name(self, variables: &Variables) -> &str {
         match self {
             NodeRole::Broker => variables.get("KAFKA_INTER_BROKER_USER").unwrap_or(DEFAULT_USER),
-            NodeRole::Controller => variables.get("KAFKA_CONTROLLER_USER").unwrap_or("controller_user"),
+            NodeRole::Controller => variables.get("KAFKA_CONTROLLER_USER").unwrap_or(DEFAULT_CONTROLLER_USER),
         }
     }
 
@@ -167,6 +168,8 @@ impl<'a> Users<'a> {
         let mut users = Vec::from(NodeRole::ALL.map(of_node));
         let passwords = self.entries(&CLIENT_PASSWORDS).into_iter().map(Some).chain(std::iter::repeat(None));
         users.extend(clients.into_iter().zip(passwords));
+        // The variables may have named these users when the volume was formatted.
+        users.extend([(DEFAULT_USER, None), (DEFAULT_CONTROLLER_USER, None)]);
 
         let mut stored: Vec<StoredPassword> = Vec::new();
         for (name, _) in &users {
@@ -188,7 +191,8 @@ impl<'a> Users<'a> {
         let is_client = self.entries(&CLIENT_USERS).is_empty() && user == DEFAULT_USER;
         match NodeRole::ALL.into_iter().find(|role| !is_client && role.user_name(self.variables) == user) {
             Some(role) => role.password_variable(),
-            None => "KAFKA_CLIENT_PASSWORDS",
+            None if is_client => "KAFKA_CLIENT_PASSWORDS",
+            None => "KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS",
         }
     }
 
@@ -231,6 +235,9 @@ mod tests {
         assert_eq!(stored(&ann), ["user needs KAFKA_INTER_BROKER_PASSWORD", controller, "ann=a"]);
         assert_eq!(stored(&ann[1..]), ["user=a", controller]);
         assert_eq!(stored(&[ann[1], ("KAFKA_INTER_BROKER_PASSWORD", "bitnami")]), [controller]);
+
+        let renamed = stored(&[ann[0], ann[1], ("KAFKA_INTER_BROKER_USER", "node")]);
+        assert_eq!(renamed.last().unwrap(), "user needs KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS");
 
         let only_controller = stored(&[("KAFKA_CONTROLLER_PASSWORD", "c")]);
         assert_eq!(only_controller, ["user needs KAFKA_CLIENT_PASSWORDS", "controller_user=c"]);
