@@ -3,12 +3,14 @@
 use std::ffi::OsStr;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{ErrorKind, Read, Write};
-use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::net::{TcpStream, UdpSocket};
 use std::ops::{Deref, DerefMut, Range};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
+
+use tokio::net::TcpSocket;
 
 pub use super::broker::Broker;
 pub use super::skips::{asserts_timing, skip, skip_privileged};
@@ -105,7 +107,10 @@ pub fn free_port() -> u16 {
             Err(error) if error.kind() == ErrorKind::AddrInUse => continue,
             Err(error) => panic!("cannot reserve port {port}: {error}"),
         };
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+
+        // Without SO_REUSEADDR, this also skips a port that closed connections still have. A node cannot keep such a
+        // port to itself before it listens.
+        if TcpSocket::new_v4().and_then(|socket| socket.bind(([127, 0, 0, 1], port).into())).is_ok() {
             RESERVED.lock().expect("nothing panics under this lock").push(reservation);
             return port;
         }
