@@ -8,10 +8,10 @@ use super::exposure::Exposure;
 use super::file::{AccessSection, OidcSection};
 use super::grants;
 use logbus_actions::ActionError;
+use logbus_admin::ClusterConfig;
 use logbus_admin::access::{
     AccessPolicy, Authenticator, GrantTable, KafkaLogin, McpTokenFile, Oidc, OidcConfig, PasswordFile,
 };
-use logbus_admin::ClusterConfig;
 use logbus_text::display::parse_duration;
 
 /// Returns the authenticator for the section `access`.
