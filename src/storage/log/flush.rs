@@ -42,6 +42,11 @@ impl FlushTicket {
     }
 
     #[cfg(test)]
+    pub(super) fn syncs_records(&self) -> bool {
+        self.files.iter().any(|(_, path)| path.extension().is_some_and(|extension| extension == "log"))
+    }
+
+    #[cfg(test)]
     pub(super) const fn syncs_directory(&self) -> bool {
         self.dir.is_some()
     }
@@ -82,26 +87,23 @@ impl DirectorySync {
 }
 
 impl Log {
-    /// Returns the files to sync to make all appended records durable, or `None` if they already are.
+    /// Returns the files to sync to make all appended records and written indexes durable, or `None` if they already are.
     ///
     /// # Errors
     /// [`LogError`] if a file cannot be opened or the log is fenced.
     pub fn flush_ticket(&self) -> Result<Option<FlushTicket>, LogError> {
-        self.ticket_up_to(self.end)
+        self.check_fence()?;
+
+        let has_unsynced_indexes = self.unsynced_segments(self.end).any(|(_, it)| it.indexes.unsynced().is_some());
+        (self.recovery_point < self.end || has_unsynced_indexes).then(|| self.unsynced_files(self.end)).transpose()
     }
 
     /// Like [`Log::flush_ticket`], without the active segment.
     pub fn closed_segments_ticket(&self) -> Result<Option<FlushTicket>, LogError> {
-        self.ticket_up_to(self.active().base.min(self.end))
-    }
-
-    fn ticket_up_to(&self, up_to: Offset) -> Result<Option<FlushTicket>, LogError> {
         self.check_fence()?;
-        // Sealed segments must not count as durable while their indexes are waiting for free space.
-        if self.recovery_point >= up_to || self.has_pending_indexes {
-            return Ok(None);
-        }
-        self.unsynced_files(up_to).map(Some)
+
+        let up_to = self.active().base.min(self.end);
+        (self.recovery_point < up_to).then(|| self.unsynced_files(up_to)).transpose()
     }
 
     /// Returns a ticket for the unsynced changes of the segments below `up_to`, without their files.
@@ -130,6 +132,13 @@ impl Log {
 
     fn unsynced_files(&self, up_to: Offset) -> Result<FlushTicket, LogError> {
         let mut ticket = self.unsynced_changes(up_to);
+        // Indexes that wait for free space must be rebuilt after a crash, so they hold back the recovery point. The
+        // records are synced all the same, because their producers are waiting for that.
+        if self.has_pending_indexes {
+            ticket.up_to = self.recovery_point;
+            ticket.indexes.clear();
+        }
+
         for (i, segment) in self.unsynced_segments(up_to) {
             if self.recovery_point < self.segment_end(i) {
                 ticket.files.push((segment.file()?, segment.path(FileKind::Log)));
@@ -137,11 +146,12 @@ impl Log {
                     ticket.files.push(open_for_sync(segment.path(FileKind::TxnIndex))?);
                 }
             }
-            if segment.indexes.unsynced().is_some() {
+            if ticket.indexes.iter().any(|(base, _)| *base == segment.base) {
                 ticket.files.push(open_for_sync(segment.path(FileKind::OffsetIndex))?);
                 ticket.files.push(open_for_sync(segment.path(FileKind::TimeIndex))?);
             }
         }
+
         if ticket.epochs.is_some() {
             ticket.files.push(open_for_sync(self.epochs.path())?);
         }
@@ -204,9 +214,10 @@ impl Log {
     /// # Errors
     /// [`LogError`]. The log is then fenced.
     pub fn flush(&mut self, up_to: Offset, now: TimestampMs) -> Result<(), LogError> {
-        if up_to <= self.recovery_point {
-            return Ok(());
-        }
+        if up_to <= self.recovery_point { Ok(()) } else { self.flush_all(now) }
+    }
+
+    fn flush_all(&mut self, now: TimestampMs) -> Result<(), LogError> {
         let ticket = self.flush_ticket();
         match self.fence_on_error(ticket)? {
             Some(ticket) => self.flushed(&ticket, ticket.sync(), now),
@@ -230,21 +241,19 @@ impl Log {
     /// # Errors
     /// [`LogError`]. The log is then fenced.
     pub fn checkpoint(&mut self, now: TimestampMs) -> Result<Offset, LogError> {
-        self.prepare_checkpoint()?;
-        self.flush(self.end, now)?;
+        self.checkpoint_unsynced()?;
+        self.flush_all(now)?;
         Ok(self.recovery_point)
     }
 
-    /// Performs the part of a checkpoint that needs the log's lock: writes the indexes and the snapshot. A
-    /// [`FlushTicket`] can then sync them with the data.
-    ///
-    /// # Errors
-    /// [`LogError`]. The log is then fenced.
-    pub fn prepare_checkpoint(&mut self) -> Result<(), LogError> {
-        if self.recovery_point < self.end { self.checkpoint_unsynced() } else { self.check_fence() }
+    /// Returns whether a checkpoint would shorten the next recovery. A log whose appends are all synced needs one too,
+    /// because recovery scans from its last index entry and its last producer snapshot.
+    pub fn needs_checkpoint(&self) -> bool {
+        self.recovery_point.min(self.written_offset) < self.end
     }
 
-    /// Writes the active indexes and a producer snapshot, without syncing.
+    /// Writes the active indexes and a producer snapshot, without syncing. A [`FlushTicket`] can then sync them with the
+    /// data, which completes a checkpoint.
     ///
     /// Unsynced writes survive a kill of the process, so recovery after a kill can start its scan here. After a system
     /// crash, only the recovery point is trusted.

@@ -276,6 +276,22 @@ fn a_failed_sync_fences_the_log_and_is_not_tried_again() {
 }
 
 #[test]
+fn records_are_synced_while_an_index_waits_for_free_space() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), LogConfig::default());
+    append(&mut log, &producer_batch(7, 0, 0, 1, true));
+    append(&mut log, &marker(7, 0, false));
+    log.has_pending_indexes = true;
+
+    let ticket = log.flush_ticket().unwrap().expect("the marker needs a sync");
+    assert!(ticket.syncs_records());
+    log.flushed(&ticket, ticket.sync(), NOW).unwrap();
+    assert_eq!(log.recovery_point(), Offset(0), "recovery must rebuild the index");
+
+    assert_eq!(log.checkpoint(NOW).unwrap(), Offset(2));
+}
+
+#[test]
 fn a_segment_whose_sync_runs_out_of_space_has_a_failed_disk_and_not_a_full_one() {
     let is_full = |action, file: &str| {
         LogError::Io { action, path: file.into(), source: std::io::ErrorKind::StorageFull.into() }.is_full()

@@ -128,6 +128,28 @@ fn a_missing_index_is_rebuilt_byte_for_byte() {
 }
 
 #[test]
+fn a_checkpoint_shortens_the_recovery_of_a_log_whose_appends_are_all_synced() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), LogConfig::default());
+    let size = batch(1, 2000).len() as u64;
+    for timestamp in 0..100 {
+        append(&mut log, &batch_at(1, 2000, timestamp));
+    }
+    log.flush(Offset(100), NOW).unwrap();
+    assert!(log.needs_checkpoint() && log.flush_ticket().unwrap().is_none());
+
+    log.checkpoint_unsynced().unwrap();
+    let ticket = log.flush_ticket().unwrap().expect("the indexes need a sync");
+    log.flushed(&ticket, ticket.sync(), NOW).unwrap();
+    assert!(!log.needs_checkpoint() && log.flush_ticket().unwrap().is_none());
+
+    drop(log);
+    let spec = RecoverySpec { recovery_point: Offset(100), ..RecoverySpec::default() };
+    let (_, report) = reopen(dir.path(), LogConfig::default(), spec);
+    assert!(report.scanned_bytes <= 4 * size, "{} of {}", report.scanned_bytes, 100 * size);
+}
+
+#[test]
 fn only_data_after_the_checkpoint_is_scanned() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());

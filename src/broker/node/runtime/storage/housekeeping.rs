@@ -3,6 +3,7 @@
 
 mod shutdown;
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -250,7 +251,7 @@ impl<'a> Housekeeper<'a> {
             self.check_free_space(now);
         }
         if self.recovery_points.is_due() {
-            self.sync_oldest(now);
+            self.checkpoint_logs(now);
             self.settle_changing();
             self.write_checkpoints(CheckpointFile::RecoveryPoints);
             self.write_checkpoints(CheckpointFile::Written);
@@ -349,15 +350,15 @@ impl<'a> Housekeeper<'a> {
         broker.replicas.delete_pending_dirs(TimestampMs(i64::MAX), |dir| self.disk.has_dir(dir));
     }
 
-    /// Advances the recovery points of the logs that have been unsynced the longest.
-    fn sync_oldest(&self, now: TimestampMs) {
+    /// Checkpoints the logs that need it most.
+    fn checkpoint_logs(&self, now: TimestampMs) {
         let active = self.active.values().map(|(partition, _)| partition);
         let serving = active.filter(|partition| !partition.is_offline() && self.disk.has_partition(partition));
-        let unsynced =
-            serving.filter_map(|partition| Some((partition.lock().log.made()?.unsynced_since()?, partition)));
-        for partition in longest_waiting(unsynced.collect()) {
+        let due = serving.filter_map(|partition| Some((CheckpointNeed::of(partition.lock().log.made()?)?, partition)));
+
+        for partition in most_urgent(due.collect()) {
             run_task(self.broker, partition, &|partition: &Arc<Partition>| {
-                partition.sync(now, Log::prepare_checkpoint)
+                partition.sync(now, Log::checkpoint_unsynced)
             });
             update_checkpoints(&self.broker.replicas, partition);
         }
@@ -423,10 +424,26 @@ impl<'a> Housekeeper<'a> {
     }
 }
 
-/// Returns the [`MAX_SYNCS_PER_ROUND`] entries that have waited longest.
-fn longest_waiting<T>(mut waiting: Vec<(TimestampMs, T)>) -> impl Iterator<Item = T> {
-    waiting.sort_unstable_by_key(|(since, _)| *since);
-    waiting.into_iter().take(MAX_SYNCS_PER_ROUND).map(|(_, one)| one)
+/// The reason why a log needs a checkpoint. The most urgent sorts first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum CheckpointNeed {
+    /// A power cut could lose the records that were appended since this time.
+    Unsynced(TimestampMs),
+    /// Recovery would scan this many bytes.
+    Synced(Reverse<u64>),
+}
+
+impl CheckpointNeed {
+    fn of(log: &Log) -> Option<CheckpointNeed> {
+        let synced = CheckpointNeed::Synced(Reverse(log.uncheckpointed_bytes()));
+        log.needs_checkpoint().then(|| log.unsynced_since().map_or(synced, CheckpointNeed::Unsynced))
+    }
+}
+
+/// Returns the [`MAX_SYNCS_PER_ROUND`] most urgent entries.
+fn most_urgent<T>(mut due: Vec<(CheckpointNeed, T)>) -> impl Iterator<Item = T> {
+    due.sort_unstable_by_key(|(need, _)| *need);
+    due.into_iter().take(MAX_SYNCS_PER_ROUND).map(|(_, one)| one)
 }
 
 fn run_task(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
@@ -510,7 +527,8 @@ mod tests {
     fn syncs_all_busy_logs_in_rotation() {
         let mut synced = vec![TimestampMs(0); 3 * MAX_SYNCS_PER_ROUND];
         for round in 1..=3 {
-            let turn: Vec<usize> = longest_waiting(synced.iter().copied().zip(0..).collect()).collect();
+            let turn: Vec<usize> =
+                most_urgent(synced.iter().copied().map(CheckpointNeed::Unsynced).zip(0..).collect()).collect();
             assert_eq!(turn.len(), MAX_SYNCS_PER_ROUND);
             turn.into_iter().for_each(|log| synced[log] = TimestampMs(round));
         }

@@ -88,7 +88,7 @@ impl Partition {
         }
         self.report_appended_locked(&mut inner, 1)?;
         inner.log.release_idle()?;
-        if inner.log.recovery_point() < end {
+        if inner.log.made().is_some_and(Log::needs_checkpoint) {
             return Ok(Some(end));
         }
         inner.is_active = false;

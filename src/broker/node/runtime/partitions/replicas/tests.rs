@@ -346,7 +346,7 @@ fn late_maintenance_does_not_write_into_the_successors_directory() {
     };
     let before = files();
     assert!(late.mark().is_err() && late.rest(Some(Offset(3))).is_err());
-    assert!(late.sync(NOW, Log::prepare_checkpoint).is_err());
+    assert!(late.sync(NOW, Log::checkpoint_unsynced).is_err());
     assert!(late.retain(NOW).is_err());
     assert_eq!(files(), before);
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::runtime::partitions::partition::{Inner, Partition};
 use crate::runtime::partitions::replicas::Replicas;
 use crate::runtime::storage::offset_checkpoints::CheckpointFile;
-use logbus_log::{Compactable, Compacted, Compaction, CompactionRules, KeyOffsets, Log, LogError, Rewritten};
+use logbus_log::{Compactable, Compacted, Compaction, CompactionRules, KeyOffsets, LogError, Rewritten};
 use logbus_model::{Offset, TimestampMs};
 
 /// The compaction of one partition.
@@ -35,7 +35,7 @@ impl Pass<'_> {
         let Some(wanted) = self.range()? else { return Ok(None) };
         // A record may only be removed once the record that replaces it would survive a power failure. So must its commit
         // marker, which may be anywhere in the log.
-        partition.sync(now, Log::prepare_checkpoint)?;
+        partition.sync(now, |_| Ok(()))?;
         let mut inner = partition.lock();
         let durable = inner.state.high_watermark().min(inner.log.recovery_point()).min(wanted.end);
         let Some(range) = self.range_below(&mut inner, durable)? else { return Ok(None) };

@@ -276,7 +276,7 @@ impl Node {
     /// Writes every checkpoint file, after the periodic sync if `syncs` is set.
     pub(super) fn checkpoint(&self, now: i64, syncs: bool) {
         if syncs {
-            self.partition().sync(TimestampMs(now), Log::prepare_checkpoint).unwrap();
+            self.partition().sync(TimestampMs(now), Log::checkpoint_unsynced).unwrap();
         }
         self.write_checkpoints(&CheckpointFile::ALL);
     }

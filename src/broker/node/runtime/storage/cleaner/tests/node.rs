@@ -214,7 +214,7 @@ impl Node {
     /// Syncs the log if asked to, and writes all checkpoint files.
     pub(super) fn checkpoint(&self, syncs: bool) {
         if syncs {
-            self.partition().sync(NOW, Log::prepare_checkpoint).unwrap();
+            self.partition().sync(NOW, Log::checkpoint_unsynced).unwrap();
         }
         self.partition().mark().unwrap();
         housekeeping::update_checkpoints(self.replicas(), self.partition());
