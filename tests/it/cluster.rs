@@ -3,6 +3,7 @@
 mod chaos;
 mod cluster_commands;
 mod crash_of_all_nodes;
+mod default_replication;
 mod dynamic_quorum;
 mod failed_disks;
 mod failover;

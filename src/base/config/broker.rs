@@ -197,6 +197,11 @@ impl BrokerConfig {
         layers.into_iter().find_map(|layer| layer.values.get(name)).map(String::as_str)
     }
 
+    /// Returns whether the file has a setting, even if a dynamic config overrides it.
+    pub fn is_in_file(&self, name: &str) -> bool {
+        self.inner.file.values.contains_key(name)
+    }
+
     /// Returns every setting of the dynamic configs and of the file, even if it is overridden. Values may be secrets.
     pub fn raw_values(&self) -> impl Iterator<Item = (&str, &str)> {
         let layers = [&self.inner.dynamic_broker, &self.inner.dynamic_cluster, &self.inner.file];

@@ -428,7 +428,7 @@ impl Controller {
     }
 }
 
-const DEFAULTS: Defaults = Defaults { num_partitions: 1, replication_factor: 1 };
+const DEFAULTS: Defaults = Defaults::UNSET;
 
 fn first_records(min_insync: usize) -> Vec<MetadataRecord> {
     let mut records = bootstrap_records();

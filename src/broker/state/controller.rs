@@ -12,6 +12,7 @@ mod brokers;
 mod client_quotas;
 mod configs;
 mod decision;
+mod default_replication;
 mod directories;
 mod edits;
 mod elections;
@@ -39,6 +40,10 @@ pub use brokers::{
 pub use client_quotas::alter_client_quotas;
 pub use configs::{AlterConfigs, ConfigEdit, ConfigOp, alter_configs};
 pub use decision::{ConfigRules, Context, Decision, Defaults, Refusal, offsets_taken};
+pub use default_replication::{
+    CLUSTER_MIN_ISR, FULL_REPLICATION, MIN_ISR, TOPIC_MIN_ISR, adapt_min_isr, default_min_isr,
+    default_replication_factor, hides_cluster_min_isr, reassigned_topics,
+};
 pub use directories::assign_replicas_to_dirs;
 pub use features::changes_metadata_format;
 pub use features::{QuorumFacts, update_features};

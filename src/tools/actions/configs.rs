@@ -177,10 +177,15 @@ impl Action for AlterConfigs {
 
     async fn verify(&self, context: &Context, _: &Plan, _: &Impact) -> Result<bool> {
         let now = self.overrides(&context.cluster).await?;
+
         // A logger always has a level, and a broker reports a listener's config under another name or not at all.
         let is_logger = self.resource.kind == ResourceType::BrokerLogger;
         let mut reported = self.changes.iter().filter(|(name, _)| !is_logger && !name.starts_with("listener.name."));
-        Ok(reported.all(|(name, change)| shows(now.get(name), change)))
+        // Eligible leader replicas need a cluster-wide minimum, so its removal may store the default.
+        let is_reset = |name: &str, change: &Change| {
+            self.resource == Resource::broker(None) && name == "min.insync.replicas" && *change == Change::Unset
+        };
+        Ok(reported.all(|(name, change)| is_reset(name, change) || shows(now.get(name), change)))
     }
 }
 

@@ -20,19 +20,21 @@ use logbus_config::Scope;
 use logbus_config::table;
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::Refusal;
-use logbus_ops::configs::{self, Resource};
+use logbus_ops::configs::{self, Resource, Source};
 
 /// Returns the current metadata of a topic, and never creates it.
 pub(crate) async fn fetch(cluster: &Cluster, name: &str) -> Result<Topic> {
     find_topic(&cluster.metadata(Topics::Named(&[name.to_owned()])).await?, name).cloned()
 }
 
-/// Returns the effective value of a topic's config.
-pub(crate) async fn config(cluster: &Cluster, topic: &str, name: &str) -> Result<String> {
+/// Returns the effective value of a topic's config, and its source.
+pub(crate) async fn config(cluster: &Cluster, topic: &str, name: &str) -> Result<(String, Source)> {
     let described = configs::describe(cluster, &[Resource::topic(topic)], false).await?.pop();
     let entries = described.map_or(Ok(Vec::new()), |described| described.result);
     let entries = entries.map_err(|refusal| refusal.about(format!("cannot describe the configs of topic {topic}")))?;
-    let value = entries.into_iter().find(|entry| entry.name == name).and_then(|entry| entry.value);
+
+    let entry = entries.into_iter().find(|entry| entry.name == name);
+    let value = entry.and_then(|entry| Some((entry.value?, entry.source)));
     value.ok_or_else(|| ActionError::failed(format!("the cluster does not report {name} for topic {topic}")))
 }
 

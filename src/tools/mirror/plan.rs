@@ -7,7 +7,6 @@ use logbus_client::{Cluster, Isolation, LocalBoxFuture, OffsetAt, Topics, glob_m
 use logbus_model::{CollectRows, Warning, plural};
 use logbus_ops::OpsError;
 use logbus_ops::topic_patterns::{Rename, is_pattern};
-use logbus_ops::topics::{self, NewTopic};
 use logbus_transfer::copy::{self, Copied, Job, Options, Resume, Route, TopicPair, Until};
 use logbus_transfer::transfer::preflight::SourceConfigs;
 use logbus_transfer::transfer::{TopicIdentity, hidden};
@@ -322,44 +321,32 @@ impl Plan {
             }
         }
         preflight.warnings.extend(uncompared(&pairs));
-        preflight.warnings.extend(self.less_durable(&pairs, &preflight.created).await?);
+        preflight.warnings.extend(less_durable(&pairs));
         Ok(Preflight { pairs, ..preflight })
     }
+}
 
-    /// Returns the warning about destinations that have fewer replicas than their sources, or need fewer for a write.
-    async fn less_durable(&self, pairs: &[TopicPair], created: &[String]) -> Result<Option<Warning>> {
-        let (from, to): (Vec<String>, Vec<String>) = pairs.iter().map(|p| (p.from.clone(), p.to.clone())).unzip();
-        let source = self.template.source.metadata(Topics::Named(&from)).await?;
-        let destination = self.template.destination.metadata(Topics::Named(&to)).await?;
-        let previewed = self.previewed_replication_factor(created).await?;
-        // A partition that is being reassigned has extra replicas.
-        let replicas = |topic: &logbus_client::Topic| topic.partitions.iter().map(|each| each.replicas.len()).min();
-        let difference = |pair: &TopicPair| {
-            let before = replicas(source.topics.get(&pair.from)?)?;
-            let now = destination.topics.get(&pair.to).and_then(replicas).or(previewed)?;
-            if now < before {
-                return Some(format!("{} has a replication factor of {now} instead of {before}", pair.to));
-            }
-            let before = pair.min_isr?.min(before);
-            let now = pair.destination_configs.get("min.insync.replicas")?.parse::<usize>().ok()?;
-            (now < before).then(|| format!("{} has min.insync.replicas={now} instead of {before}", pair.to))
-        };
-        let differences = Vec::from_iter(pairs.iter().filter_map(difference));
-        let Some((first, others)) = differences.split_first() else { return Ok(None) };
-        let others = match others.len() {
-            0 => String::new(),
-            count => format!(", and so it is for {}", plural(count, "other topic")),
-        };
-        Ok(Some(Warning::observation(format!("the destination is less durable than the source: {first}{others}"))))
-    }
+/// Returns the warning about destinations that have fewer replicas than their sources, or need fewer for a write.
+fn less_durable(pairs: &[TopicPair]) -> Option<Warning> {
+    let difference = |pair: &TopicPair| {
+        let before = pair.replicas;
+        let now = pair.destination_replicas?;
+        if now < before {
+            return Some(format!("{} has a replication factor of {now} instead of {before}", pair.to));
+        }
 
-    /// Returns the replication factor of the topics that a preview would create, which is the destination's default.
-    async fn previewed_replication_factor(&self, created: &[String]) -> Result<Option<usize>> {
-        let Some(name) = created.first().filter(|_| self.template.dry_run) else { return Ok(None) };
-        let topic = [NewTopic { name: name.clone(), partitions: Some(1), ..NewTopic::default() }];
-        let validated = topics::create(&self.template.destination, &topic, true).await?;
-        Ok(validated.into_iter().find_map(|outcome| usize::try_from(outcome.result.ok()?.replication_factor).ok()))
-    }
+        let before = pair.min_isr?.min(before);
+        let now = pair.destination_configs.get("min.insync.replicas")?.parse::<usize>().ok()?;
+        (now < before).then(|| format!("{} has min.insync.replicas={now} instead of {before}", pair.to))
+    };
+
+    let differences = Vec::from_iter(pairs.iter().filter_map(difference));
+    let (first, others) = differences.split_first()?;
+    let others = match others.len() {
+        0 => String::new(),
+        count => format!(", and so it is for {}", plural(count, "other topic")),
+    };
+    Some(Warning::observation(format!("the destination is less durable than the source: {first}{others}")))
 }
 
 /// Returns whether the destination of a pair may ever have had a record.

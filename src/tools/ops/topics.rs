@@ -6,6 +6,7 @@ mod change;
 mod describe;
 mod list;
 mod rate;
+mod replication;
 pub mod skew;
 
 pub use change::{CreatedTopic, NewPartitions, NewTopic, create, create_checking_min_isr, create_partitions, delete};
@@ -13,6 +14,7 @@ pub use describe::{DescribedPartition, DescribedTopic, PartitionProblem, Problem
 pub(crate) use list::sizes;
 pub use list::{Figures, ListedTopic, TopicDetail, list};
 pub use rate::{Written, rates};
+pub use replication::{fit_replication_factors, with_safe_defaults};
 
 /// The sizes of logs, including their remote tier.
 pub mod log_size {

@@ -99,7 +99,7 @@ pub(crate) struct CreateTopicRequest {
     #[serde(default)]
     #[cfg_attr(test, schema(minimum = 1))]
     partitions_count: Option<i32>,
-    /// The replication factor. Defaults to the cluster's `default.replication.factor`.
+    /// The replication factor. Defaults to `default.replication.factor` if it is set, and else to the number of brokers, up to 3.
     #[serde(default)]
     #[cfg_attr(test, schema(minimum = 1))]
     replication_factor: Option<i16>,

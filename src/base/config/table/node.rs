@@ -38,7 +38,7 @@ pub(super) const ROWS: &[Setting] = &[
     boolean("auto.create.topics.enable").default("true").high().doc("Creates a missing topic when an authorized client first requests it."),
     boolean("delete.topic.enable").default("true").high().doc("Allows topics to be deleted."),
     int("num.partitions").default("1").at_least(1).doc("Partition count of a topic that is created without one."),
-    int("default.replication.factor").default("1").doc("Replication factor of a topic that is created without one."),
+    int("default.replication.factor").default("1").doc("Replication factor of a topic that is created without one. If it is not set, the factor is the number of brokers, up to 3."),
     class("create.topic.policy.class.name").low().ignored().doc("Java class that validates topic creation requests. A custom class is rejected."),
     class("alter.config.policy.class.name").low().ignored().doc("Java class that validates config changes. A custom class is rejected."),
     list("config.providers").default("").low().cluster_wide().doc("Names of the config providers that resolve placeholders such as `${env:NAME}`. Kafka's environment, file and directory providers are supported."),

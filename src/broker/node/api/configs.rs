@@ -8,13 +8,14 @@ use super::loggers::{self, BROKER_LOGGER};
 use super::screening::{locally_enforced_permissions, may_alter_configs, may_describe_configs};
 use crate::runtime::broker::Broker;
 use crate::runtime::cluster::config_rules::{TableRules, with_dynamic};
+use crate::runtime::cluster::default_replication;
 use crate::runtime::partitions::partition::run_blocking;
 use crate::runtime::security::access::Permissions;
 use crate::runtime::security::origin::ListenerRole;
 use logbus_config::describe::{self, ConfigEntry};
 use logbus_model::acl::Operation;
 use logbus_model::{ErrorCode, TopicName};
-use logbus_state::controller::{AlterConfigs, ConfigEdit, ConfigOp, Context, Defaults, Refusal, alter_configs};
+use logbus_state::controller::{AlterConfigs, ConfigEdit, ConfigOp, Context, Refusal, alter_configs};
 use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataChanges, MetadataImage};
 use logbus_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResponse,
@@ -81,6 +82,7 @@ fn entries(
     let Some(kind) = ConfigKind::from_code(resource.resource_type) else {
         return Err(invalid("Unsupported resource type: UNKNOWN"));
     };
+
     let config = broker.in_force.load();
     let set = image.config(&ConfigResource::new(kind, name)).cloned().unwrap_or_default();
     let overrides = set.iter().map(|(name, value)| (name.as_str(), value.as_str()));
@@ -89,14 +91,12 @@ fn entries(
             TopicName::new(name).map_err(|reason| {
                 Refusal::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {reason}"))
             })?;
-            if image.topic(name).is_none() {
-                return Err(ErrorCode::UnknownTopicOrPartition.into());
-            }
-            Ok(describe::describe_topic(&config, overrides))
+            let topic = image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+            Ok(default_replication::describe_topic(&config, image, Some(topic), &set))
         }
-        ConfigKind::Broker if name.is_empty() => Ok(describe::describe_broker(&config, true)),
+        ConfigKind::Broker if name.is_empty() => Ok(default_replication::describe_broker(&config, image, true)),
         ConfigKind::Broker => match name.parse::<i32>() {
-            Ok(id) if id == broker.id.get() => Ok(describe::describe_broker(&config, false)),
+            Ok(id) if id == broker.id.get() => Ok(default_replication::describe_broker(&config, image, false)),
             Ok(id) => {
                 Err(invalid(format!("Unexpected broker id, expected {} or empty string, but received {id}", broker.id)))
             }
@@ -286,7 +286,7 @@ fn validate_change(
 fn validate_broker_change(broker: &Broker, alteration: &AlterConfigs) -> Result<(), Refusal> {
     let image = broker.metadata.image();
     let rules = TableRules::new((*broker.config).clone());
-    let defaults = Defaults { num_partitions: 1, replication_factor: 1 };
+    let defaults = default_replication::configured(&broker.config);
     let ctx = Context { image: &image, rules: &*rules, defaults };
     let decision = alter_configs(&ctx, std::slice::from_ref(alteration), false);
     decision.answer.into_iter().collect::<Result<(), Refusal>>()?;

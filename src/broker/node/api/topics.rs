@@ -9,6 +9,7 @@ use super::call::Call;
 use super::changes;
 use super::screening::forward;
 use crate::runtime::broker::Broker;
+use crate::runtime::cluster::default_replication::with_configured_factor;
 use crate::runtime::coordinators::internal_topics;
 use logbus_model::{CollectRows as _, ErrorCode, Offset};
 use logbus_state::controller::Refusal;
@@ -39,7 +40,7 @@ pub(crate) async fn create(broker: Arc<Broker>, call: Call, request: CreateTopic
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
     let timeout_ms = request.timeout_ms;
 
-    match forward(&broker, &call, request).await {
+    match forward(&broker, &call, with_configured_factor(&broker.config, request)).await {
         Ok(forwarded) => {
             wait_until_applied(&broker, forwarded.offset, timeout_ms).await;
             forwarded.answer
@@ -128,6 +129,7 @@ pub(crate) async fn create_on_demand(
         .map(|name| internal_topics::spec(&name, &broker.config).unwrap_or_else(|| ordinary(name)))
         .collect();
     let request = CreateTopicsRequest { topics, timeout_ms: AUTO_CREATE_TIMEOUT_MS, validate_only: false };
+    let request = with_configured_factor(&broker.config, request);
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
 
     let audit = changes::begin_audit(broker, call, &request);

@@ -11,6 +11,7 @@ use crate::net::{ConnectionLimits, ListenerLimits, NetContext};
 use crate::runtime::broker::Broker;
 use crate::runtime::cluster::controller::ControllerSettings;
 use crate::runtime::cluster::controller_link::OwnVote;
+use crate::runtime::cluster::default_replication;
 use crate::runtime::cluster::quorum::{QuorumSettings, Voter};
 use crate::runtime::security::quotas;
 use crate::runtime::storage::page_cache::{self, PageCacheBound};
@@ -18,7 +19,6 @@ use crate::runtime::support::memory;
 use logbus_config::BrokerConfig;
 use logbus_log::storage::VoterEndpoint;
 use logbus_model::{BrokerId, Uuid};
-use logbus_state::controller::Defaults;
 use logbus_state::metadata::ConfigKind;
 use logbus_wire::records::metadata::{ControllerEndpoint, RegisterControllerRecord};
 
@@ -66,10 +66,7 @@ pub(super) fn controller_settings(
         cluster_id: cluster_id.to_owned(),
         metadata_dir,
         registration: controller_registration(config, endpoints),
-        defaults: Defaults {
-            num_partitions: config.num_partitions(),
-            replication_factor: i16::try_from(config.default_replication_factor()).unwrap_or(1),
-        },
+        defaults: default_replication::configured(config),
         session_timeout_ms: i64::from(config.broker_session_timeout_ms()),
     }
 }

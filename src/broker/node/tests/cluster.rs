@@ -68,7 +68,7 @@ async fn unused_controller(dir: &std::path::Path) -> ControllerLink {
         cluster_id: CLUSTER.to_owned(),
         metadata_dir: dir.to_owned(),
         registration: RegisterControllerRecord { controller_id: 1, ..RegisterControllerRecord::default() },
-        defaults: Defaults { num_partitions: 1, replication_factor: 1 },
+        defaults: Defaults::UNSET,
         session_timeout_ms: 9_000,
     };
     let quorum: Arc<dyn Quorum> = raft;

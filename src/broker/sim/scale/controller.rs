@@ -69,7 +69,7 @@ impl Controller {
     /// Handles a request, and commits its records.
     pub(crate) fn execute<A>(&mut self, decide: Decide<'_, A>) -> Result<A, String> {
         let started = (self.clock)();
-        let defaults = Defaults { num_partitions: 1, replication_factor: 3 };
+        let defaults = Defaults { replication_factor: Some(3), ..Defaults::UNSET };
         let ctx = Context { image: &self.published, rules: &Rules { min_insync: 2 }, defaults };
         let decision = decide(&ctx, &mut self.sessions, self.published.offset().next());
         let Decision { records, answer } = decision.map_err(|refusal| refusal.to_string())?;

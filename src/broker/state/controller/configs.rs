@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::decision::{Context, Decision, Refusal};
-use super::min_isr::partition_changes;
+use super::default_replication::{
+    self, CLUSTER_MIN_ISR, MIN_ISR, as_chosen, default_min_isr, hides_cluster_min_isr, stored_min_isr,
+};
+use super::min_isr::{applied, partition_changes};
 use crate::metadata::{ConfigKind, ConfigResource, ELR_FEATURE};
 use logbus_model::{BrokerId, CollectRows as _, ErrorCode, TopicName};
 use logbus_wire::records::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord};
 
-const MIN_ISR: &str = "min.insync.replicas";
 const MAX_VALUE_BYTES: usize = 32_767;
 
 /// Operation on one config key (`AlterConfigOp.OpType`).
@@ -83,8 +85,27 @@ pub fn alter_configs(
             Ok(())
         })
         .collect();
+
+    records.extend(default_min_isr_changes(ctx, &records));
     records.extend(partition_changes(ctx, &records));
     Decision { records, answer: response }.dry(validate_only)
+}
+
+/// Returns the records that add or remove the default minimum of all topics, if `records` change the cluster-wide one.
+fn default_min_isr_changes(ctx: &Context<'_>, records: &[MetadataRecord]) -> Vec<MetadataRecord> {
+    let is_cluster_wide = |record: &MetadataRecord| matches!(record, MetadataRecord::ConfigRecord(config) if config.name == MIN_ISR && config.resource_name.is_empty());
+    if !records.iter().any(is_cluster_wide) {
+        return Vec::new();
+    }
+
+    let Some(image) = applied(ctx.image, records) else { return Vec::new() };
+    // Only a new value comes with the `ClearElrRecord` that these records need.
+    let cluster = ConfigResource::all_brokers();
+    if stored_min_isr(&image, &cluster) == stored_min_isr(ctx.image, &cluster) {
+        return Vec::new();
+    }
+
+    image.topics().filter_map(|topic| default_replication::update(&image, topic)).collect()
 }
 
 fn legacy_edits(ctx: &Context<'_>, change: &AlterConfigs) -> Vec<ConfigEdit> {
@@ -106,16 +127,24 @@ pub(super) fn resource_records(
     newly_created: bool,
 ) -> Result<Vec<MetadataRecord>, Refusal> {
     check_name(resource)?;
+
     let current = ctx.image.config(resource).map_or_else(BTreeMap::new, |values| (**values).clone());
     let mut next = current.clone();
     let mut records = Vec::new();
     for edit in edits {
         let before = current.get(&edit.name);
-        let after = apply_edit(ctx, resource, edit, before)?;
+        let mut after = apply_edit(ctx, resource, edit, before)?;
+        if edit.name == MIN_ISR {
+            after = match after {
+                Some(value) => Some(as_chosen(value)),
+                None => unset_min_isr(ctx, resource)?,
+            };
+        }
         match &after {
             Some(value) => next.insert(edit.name.clone(), value.clone()),
             None => next.remove(&edit.name),
         };
+
         // A broker reloads the files named in its config when a record arrives, even if the value is unchanged
         // (KAFKA-14136).
         if before != after.as_ref() || resource.kind == ConfigKind::Broker {
@@ -127,14 +156,36 @@ pub(super) fn resource_records(
             }));
         }
         if edit.name == MIN_ISR && before != after.as_ref() {
-            min_isr_changes(ctx, resource, after.as_deref(), newly_created, &mut records)?;
+            min_isr_changes(ctx, resource, newly_created, &mut records)?;
         }
     }
+
     ctx.rules.validate(ctx.image, resource, &next)?;
     if !newly_created {
         check_exists(ctx, resource)?;
     }
     Ok(records)
+}
+
+/// Returns the `min.insync.replicas` to store for a resource whose own value is removed.
+fn unset_min_isr(ctx: &Context<'_>, resource: &ConfigResource) -> Result<Option<String>, Refusal> {
+    if resource.kind == ConfigKind::Topic {
+        let default = ctx.image.topic(&resource.name).and_then(|topic| default_min_isr(ctx.image, topic));
+        return Ok(default.map(str::to_owned));
+    }
+    if *resource != ConfigResource::all_brokers() || ctx.image.features().level(ELR_FEATURE) == 0 {
+        return Ok(None);
+    }
+
+    // ELR requires a cluster-wide value. Kafka refuses every removal, and logbus one after which clients would still
+    // see the same value.
+    let default = ctx.defaults.cluster_min_isr();
+    let is_hidden = default == CLUSTER_MIN_ISR && hides_cluster_min_isr(ctx.image);
+    if !is_hidden && stored_min_isr(ctx.image, resource) == Some(default.as_str()) {
+        let text = "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.";
+        return Err(Refusal::new(ErrorCode::InvalidConfig, text));
+    }
+    Ok(Some(default))
 }
 
 fn apply_edit(
@@ -173,28 +224,25 @@ fn apply_edit(
 }
 
 /// Clears the ELR when `min.insync.replicas` changes, because it was computed for the old value. While ELR is enabled,
-/// broker-level overrides are rejected and the cluster-level value cannot be removed.
+/// broker-level overrides are rejected.
 fn min_isr_changes(
     ctx: &Context<'_>,
     resource: &ConfigResource,
-    after: Option<&str>,
     newly_created: bool,
     records: &mut Vec<MetadataRecord>,
 ) -> Result<(), Refusal> {
     if ctx.image.features().level(ELR_FEATURE) == 0 || newly_created {
         return Ok(());
     }
-    let refuse = |text: &str| Err(Refusal::new(ErrorCode::InvalidConfig, text));
+
     match (resource.kind, resource.name.is_empty()) {
         (ConfigKind::Topic, _) => {
             let topic_name = resource.name.to_string();
             records.push(MetadataRecord::ClearElrRecord(ClearElrRecord { topic_name }));
         }
         (ConfigKind::Broker, false) => {
-            return refuse("Broker-level min.insync.replicas cannot be altered while ELR is enabled.");
-        }
-        (ConfigKind::Broker, true) if after.is_none() => {
-            return refuse("Cluster-level min.insync.replicas cannot be removed while ELR is enabled.");
+            let text = "Broker-level min.insync.replicas cannot be altered while ELR is enabled.";
+            return Err(Refusal::new(ErrorCode::InvalidConfig, text));
         }
         (ConfigKind::Broker, true) => records.push(MetadataRecord::ClearElrRecord(ClearElrRecord::default())),
         _ => {}

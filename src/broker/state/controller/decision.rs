@@ -111,8 +111,15 @@ pub trait ConfigRules: Send + Sync {
 pub struct Defaults {
     /// `num.partitions`.
     pub num_partitions: i32,
-    /// `default.replication.factor`.
-    pub replication_factor: i16,
+    /// `default.replication.factor`, if it is set.
+    pub replication_factor: Option<i16>,
+    /// `min.insync.replicas`, if it is set.
+    pub min_isr: Option<i32>,
+}
+
+impl Defaults {
+    /// The defaults of a node whose file sets none.
+    pub const UNSET: Defaults = Defaults { num_partitions: 1, replication_factor: None, min_isr: None };
 }
 
 /// Inputs to a controller operation.

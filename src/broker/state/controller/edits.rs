@@ -1,6 +1,7 @@
 //! Per-topic inputs to partition changes.
 
 use super::decision::Context;
+use super::default_replication::MIN_ISR;
 use super::elections::{Acceptable, Election, PartitionEdit};
 use crate::metadata::{ELR_FEATURE, MetadataImage, PartitionImage, TopicImage};
 use logbus_model::{BrokerId, PartitionId, Uuid};
@@ -15,7 +16,7 @@ pub(super) fn is_acceptable_leader(image: &MetadataImage, partition: &PartitionI
 
 /// Returns the `min.insync.replicas` of a topic, which may exceed its replication factor.
 pub(super) fn configured_min_isr(ctx: &Context<'_>, topic: &str) -> usize {
-    ctx.topic_setting(topic, "min.insync.replicas").and_then(|v| v.trim().parse().ok()).unwrap_or(1)
+    ctx.topic_setting(topic, MIN_ISR).and_then(|v| v.trim().parse().ok()).unwrap_or(1)
 }
 
 /// Topic config and feature flags that govern changes to the topic's partitions.

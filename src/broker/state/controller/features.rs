@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::decision::{Context, Decision, Refusal};
+use super::default_replication::MIN_ISR;
 use crate::metadata::{
     ConfigKind, ConfigResource, ELR_FEATURE, KRAFT_FEATURE, METADATA_VERSION_FEATURE, MetadataImage, supported_feature,
 };
@@ -11,8 +12,6 @@ use logbus_wire::messages::update_features::{
     FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 use logbus_wire::records::metadata::{ConfigRecord, FeatureLevelRecord, MetadataRecord};
-
-const MIN_ISR: &str = "min.insync.replicas";
 
 /// Levels of `metadata.version` that added records or fields (`MetadataVersion.didMetadataChange`). A downgrade across
 /// one of them could lose metadata.

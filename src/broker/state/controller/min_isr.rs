@@ -6,7 +6,7 @@
 
 use super::decision::Context;
 use super::edits::configured_min_isr;
-use crate::metadata::{MetadataChanges, PartitionImage};
+use crate::metadata::{MetadataChanges, MetadataImage, PartitionImage};
 use logbus_model::BrokerId;
 use logbus_wire::records::metadata::{MetadataRecord, PartitionChangeRecord};
 
@@ -22,13 +22,11 @@ pub(super) fn partition_changes(ctx: &Context<'_>, records: &[MetadataRecord]) -
     if cleared.is_empty() {
         return Vec::new();
     }
-    let mut image = ctx.image.clone();
-    if records.iter().any(|record| image.apply(record, &mut MetadataChanges::default()).is_err()) {
-        // The controller applies the same records before it proposes them, and reports the error.
-        return Vec::new();
-    }
+
+    let Some(image) = applied(ctx.image, records) else { return Vec::new() };
     let after = Context { image: &image, ..*ctx };
     let is_cleared = |name: &str| cleared.iter().any(|topic| topic.is_empty() || *topic == name);
+
     let mut changes = Vec::new();
     for topic in ctx.image.topics().filter(|topic| is_cleared(topic.name.as_str())) {
         let name = topic.name.as_str();
@@ -48,6 +46,14 @@ pub(super) fn partition_changes(ctx: &Context<'_>, records: &[MetadataRecord]) -
         }
     }
     changes
+}
+
+/// Returns the image after `records`, or `None` if they do not apply. The controller applies the same records before it
+/// proposes them, and reports the error.
+pub(super) fn applied(image: &MetadataImage, records: &[MetadataRecord]) -> Option<MetadataImage> {
+    let mut image = image.clone();
+    records.iter().try_for_each(|record| image.apply(record, &mut MetadataChanges::default())).ok()?;
+    Some(image)
 }
 
 /// Returns whether the ELR stays valid because the ISR is also below the new minimum. Without it, a partition whose

@@ -1,10 +1,11 @@
 //! Partition creation, for new topics and for CreatePartitions.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
 use super::placement::{Placer, UsableBroker, topic_seeds};
-use crate::metadata::{DirectoryId, MetadataImage, PartitionImage, Replicas};
+use crate::metadata::{BrokerRegistration, DirectoryId, MetadataImage, PartitionImage, Replicas};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, PartitionId, Uuid};
 use logbus_wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic, CreatePartitionsTopicResult,
@@ -12,11 +13,20 @@ use logbus_wire::messages::create_partitions::{
 use logbus_wire::records::metadata::MetadataRecord;
 
 pub(super) fn placer(image: &MetadataImage, seed: u64) -> Placer {
-    let usable = image.brokers().filter(|broker| !broker.in_controlled_shutdown && !broker.is_cordoned());
+    placer_of(image.brokers().filter(|broker| !broker.in_controlled_shutdown), seed)
+}
+
+/// Like [`placer`], but uses stopped brokers as a last resort, so that a restart does not cost a new topic a replica.
+pub(super) fn placer_with_stopped_brokers(image: &MetadataImage, seed: u64) -> Placer {
+    placer_of(image.brokers(), seed)
+}
+
+fn placer_of<'a>(brokers: impl Iterator<Item = &'a Arc<BrokerRegistration>>, seed: u64) -> Placer {
+    let usable = brokers.filter(|broker| !broker.is_cordoned());
     let usable = usable.map(|broker| UsableBroker {
         id: broker.id,
         rack: broker.rack.as_deref().map(str::to_owned),
-        fenced: broker.fenced,
+        fenced: broker.fenced || broker.in_controlled_shutdown,
     });
     Placer::new(usable, seed)
 }

@@ -117,6 +117,11 @@ impl Placer {
         Placer { rng, racks, total, unfenced, round: 0, start }
     }
 
+    /// Returns the highest replication factor that it can place.
+    pub const fn broker_count(&self) -> usize {
+        self.total
+    }
+
     /// Returns the replicas of the next partition.
     ///
     /// # Errors

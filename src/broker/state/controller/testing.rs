@@ -66,8 +66,7 @@ impl Cluster {
     }
 
     pub(super) fn ctx(&self) -> Context<'_> {
-        let defaults = Defaults { num_partitions: 1, replication_factor: 1 };
-        Context { image: &self.image, rules: &Rules, defaults }
+        Context { image: &self.image, rules: &Rules, defaults: Defaults::UNSET }
     }
 
     pub(super) fn next_offset(&self) -> Offset {

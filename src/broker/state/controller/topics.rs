@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::configs::{ConfigEdit, ConfigOp, resource_records};
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
-use super::partitions::{active_replicas, new_partition, placer, validate_manual_assignment};
+use super::default_replication::{MIN_ISR, default_replication_factor, min_isr_for, topic_record};
+use super::partitions::{
+    active_replicas, new_partition, placer, placer_with_stopped_brokers, validate_manual_assignment,
+};
 use super::placement::topic_seeds;
 use crate::metadata::{ConfigResource, MetadataImage, Replicas};
 use logbus_model::{BrokerId, CollectRows as _, ErrorCode, TopicName, Uuid};
@@ -139,16 +142,23 @@ fn create_topic<'a>(
     }
     check_name(ctx.image, &topic.name, taken)?;
 
-    let overrides = overrides(topic)?;
+    let mut overrides = overrides(topic)?;
     let resource = ConfigResource::topic(&topic.name);
     let edits: Vec<ConfigEdit> = overrides
         .iter()
         .map(|(name, value)| ConfigEdit { name: name.clone(), op: ConfigOp::Set, value: Some(value.clone()) })
         .collect();
-    let config_records = resource_records(ctx, &resource, &edits, true)?;
+    let mut config_records = resource_records(ctx, &resource, &edits, true)?;
 
     let assignment =
         if topic.assignments.is_empty() { place(ctx, topic, seed)? } else { manual_assignment(ctx, topic)? };
+    let replicas = assignment.first().map_or(0, |first| first.replicas.len());
+    if !overrides.contains_key(MIN_ISR)
+        && let Some(min_isr) = min_isr_for(ctx.image, replicas)
+    {
+        config_records.push(topic_record(&topic.name, Some(min_isr)));
+        overrides.insert(MIN_ISR.to_owned(), min_isr.to_owned());
+    }
 
     let mut records = vec![MetadataRecord::TopicRecord(TopicRecord { name: topic.name.clone(), topic_id: id })];
     // Kafka writes the configs between the topic and its partitions, so that the broker has them when it creates the
@@ -166,7 +176,7 @@ fn create_topic<'a>(
         topic_id: id,
         error_message: None,
         num_partitions: assignment.len() as i32,
-        replication_factor: assignment.first().map_or(-1, |first| first.replicas.len() as i16),
+        replication_factor: replicas as i16,
         configs: Some(ctx.rules.topic_configs(ctx.image, &overrides)),
         ..CreatableTopicResult::default()
     };
@@ -216,14 +226,19 @@ fn place(ctx: &Context<'_>, topic: &CreatableTopic, seed: u64) -> Result<Vec<Par
     }
 
     let count = if topic.num_partitions == -1 { ctx.defaults.num_partitions } else { topic.num_partitions };
-    let factor =
-        if topic.replication_factor == -1 { ctx.defaults.replication_factor } else { topic.replication_factor };
+    let chosen =
+        if topic.replication_factor == -1 { ctx.defaults.replication_factor } else { Some(topic.replication_factor) };
+    let factor = chosen.unwrap_or_else(|| default_replication_factor(ctx.image));
     let unable = |reason: String| {
         let text = format!("Unable to replicate the partition {factor} time(s): {reason}");
         Refusal::new(ErrorCode::InvalidReplicationFactor, text)
     };
 
     let mut placer = placer(ctx.image, seed);
+    if chosen.is_none() && placer.broker_count() < factor as usize {
+        placer = placer_with_stopped_brokers(ctx.image, seed);
+    }
+
     (0..count)
         .map(|_| {
             let replicas = placer.place(factor).map_err(|refusal| unable(refusal.text()))?;

@@ -7,6 +7,7 @@ use crate::{ActionError, Result, list, topics};
 use logbus_client::Cluster;
 use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, Warning, plural};
 use logbus_ops::cluster::{Node, listed_brokers};
+use logbus_ops::configs::Source;
 use logbus_ops::reassign::{Layout, apply};
 use logbus_planner::{Move, Plan};
 use logbus_text::display;
@@ -65,10 +66,16 @@ impl Placement {
 pub(super) async fn warnings(cluster: &Cluster, plan: &Plan) -> Result<Vec<Warning>> {
     let nodes = listed_brokers(cluster).await?.nodes;
     let mut warnings = placement_warnings(plan, &nodes);
+
     let shrinking = plan.changes().filter(|m| m.to.len() < m.from.len());
     for (topic, factor) in shrinking.map(|m| (&m.topic, m.to.len())).to_set() {
-        let min_isr = topics::config(cluster, topic, "min.insync.replicas").await;
-        warnings.extend(tolerance_warning(factor, min_isr.map_err(|error| error.message)));
+        let min_isr = match topics::config(cluster, topic, "min.insync.replicas").await {
+            // The default follows the replication factor, and always leaves a replica to spare.
+            Ok((_, Source::Default)) => Ok("1".to_owned()),
+            Ok((value, _)) => Ok(value),
+            Err(error) => Err(error.message),
+        };
+        warnings.extend(tolerance_warning(factor, min_isr));
     }
     Ok(crate::report::without_repeats(warnings.into_iter().map(Warning::effect)))
 }

@@ -83,16 +83,20 @@ impl Action for CreateTopics {
 
 impl CreateTopics {
     async fn send(&self, cluster: &Cluster, validate_only: bool) -> Result<(Report, Vec<Outcome<CreatedTopic>>)> {
-        let (mut outcomes, min_isr) = topics::create_checking_min_isr(cluster, &self.topics, validate_only).await?;
+        let wanted = topics::with_safe_defaults(cluster, &self.topics).await?;
+        let (mut outcomes, min_isr) = topics::create_checking_min_isr(cluster, &wanted, validate_only).await?;
+
         let configs: Vec<_> = self.topics.iter().flat_map(|topic| topic.configs.clone()).collect();
         let mut report = Report::default();
         report.warnings.extend(no_effect::of_new_topics(cluster, &configs).await.into_iter().map(Warning::unused));
         report.warnings.extend(min_isr_warning(&min_isr));
+
         let exists = |o: &Outcome<_>| {
             o.result.as_ref().is_err_and(|e| e.code == ErrorCode::TopicAlreadyExists && !super::is_being_deleted(e))
         };
         let existing = outcomes.extract_if(.., |outcome| self.if_not_exists && exists(outcome));
         report.lines.extend(existing.map(|outcome| format!("topic {} already exists", outcome.name)));
+
         let verb = if validate_only { "would create" } else { "created" };
         for Outcome { name, result } in &outcomes {
             let layout =

@@ -105,7 +105,7 @@ impl TrimTopic {
     async fn warnings(&self, cluster: &Cluster, plan: &[Trim]) -> Result<Vec<Warning>> {
         let topic = &self.topic;
         let mut warnings = vec![Warning::effect("the records are deleted permanently")];
-        match super::config(cluster, topic, "cleanup.policy").await {
+        match super::config(cluster, topic, "cleanup.policy").await.map(|(policy, _)| policy) {
             Ok(policy) if !policy.contains("compact") => {}
             Ok(policy) if policy.contains("delete") => {
                 warnings.push(Warning::effect(format!(

@@ -130,8 +130,6 @@ fn node_config(id: u16, ports: &[Ports], controllers: u16, home: &Path, plan: &P
         ("controller.quorum.bootstrap.servers", voter_addresses.join(",")),
         ("log.dirs", home.join("data").display().to_string()),
         ("logbus.admin.listener", format!("127.0.0.1:{}", own.admin)),
-        ("default.replication.factor", replication_factor.clone()),
-        ("min.insync.replicas", min_isr.clone()),
         ("offsets.topic.replication.factor", replication_factor.clone()),
         ("transaction.state.log.replication.factor", replication_factor.clone()),
         ("transaction.state.log.min.isr", min_isr.clone()),
@@ -227,10 +225,8 @@ mod tests {
             settings.get("controller.quorum.voters"),
             Some("1@127.0.0.1:19100,2@127.0.0.1:19101,3@127.0.0.1:19102")
         );
-        for name in ["default.replication.factor", "offsets.topic.replication.factor"] {
-            assert_eq!(settings.get(name), Some("3"), "{name}");
-        }
-        assert_eq!(settings.get("min.insync.replicas"), Some("2"));
+        assert_eq!(settings.get("offsets.topic.replication.factor"), Some("3"));
+        assert_eq!(settings.get("transaction.state.log.min.isr"), Some("2"));
     }
 
     #[test]
@@ -247,7 +243,7 @@ mod tests {
         let tmp = tempfile::tempdir().unwrap();
         let made = create(tmp.path(), &plan(2)).unwrap();
         assert_eq!(made.iter().filter(|n| n.is_controller).count(), 1);
-        assert_eq!(read(tmp.path(), 1).get("min.insync.replicas"), Some("1"));
+        assert_eq!(read(tmp.path(), 1).get("transaction.state.log.min.isr"), Some("1"));
     }
 
     #[test]

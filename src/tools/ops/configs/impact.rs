@@ -486,6 +486,10 @@ pub async fn min_isr_above(cluster: &Cluster, factors: &BTreeMap<String, usize>)
     configs.add(cluster, &factors.keys().map(|name| Resource::topic(name)).collect::<Vec<_>>()).await?;
     let excess = |(topic, factor): (&String, &usize)| {
         let entry = configs.topic(topic)?.iter().find(|entry| entry.name == MIN_ISR)?;
+        // The default follows the replication factor.
+        if entry.source == Source::Default {
+            return None;
+        }
         MinIsrExcess::check(topic, entry.value.as_ref()?.parse().ok()?, *factor)
     };
     Ok(factors.iter().filter_map(excess).collect())

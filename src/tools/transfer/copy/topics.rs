@@ -1,6 +1,7 @@
 //! Resolves a pattern to the topics to copy, compares them with their destinations, and creates those.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use super::job::Job;
 use super::route::Partitioning;
@@ -8,6 +9,7 @@ use crate::fetch;
 use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceConfigs};
 use logbus_client::{At, BoxFuture, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Peeked, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Warning, plural};
+use logbus_ops::in_sync::MinIsrRule;
 use logbus_ops::tiering::protection;
 use logbus_ops::topic_patterns::{Rename, TopicSelection, rename_all};
 use logbus_ops::topics::log_size;
@@ -16,6 +18,7 @@ use logbus_ops::{OpsError, Result};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 const AFTER_MAX: &str = "message.timestamp.after.max.ms";
+const MIN_ISR: &str = "min.insync.replicas";
 const HINTS: Hints<'_> = Hints {
     replication_factor: "create it with `logbus topics create --replication-factor N`, and run the copy again",
     config: "create it with `logbus topics create` and the configs that the destination accepts, and run the copy again",
@@ -30,12 +33,16 @@ pub struct TopicPair {
     pub to: String,
     /// The partition count of the source.
     pub partitions: usize,
+    /// The replication factor of the source.
+    pub replicas: usize,
     /// The configs of the source, if they could be read.
     pub configs: Option<SourceConfigs>,
     /// The `min.insync.replicas` of the source, if it could be read.
     pub min_isr: Option<usize>,
     /// The partition count of the destination, if it exists.
     pub destination_partitions: Option<usize>,
+    /// Its replication factor, if it is known.
+    pub destination_replicas: Option<usize>,
     /// Its effective configs, which are empty if they could not be read.
     pub destination_configs: Configs,
 }
@@ -122,14 +129,21 @@ pub fn describe_pairs<'f>(job: &'f Job, pairs: &'f [(String, String)]) -> BoxFut
                 from: from.clone(),
                 to: to.clone(),
                 partitions: source.partitions.len(),
+                replicas: replicas(source),
                 configs: (!source.configs.is_empty()).then(|| SourceConfigs::of(source)),
-                min_isr: source.config("min.insync.replicas").and_then(|value| value.parse().ok()),
+                min_isr: source.config(MIN_ISR).and_then(|value| value.parse().ok()),
                 destination_partitions: destination.map(|topic| topic.partitions.len()),
+                destination_replicas: destination.map(replicas),
                 destination_configs: destination.map(preflight::effective).unwrap_or_default(),
             })
         };
         Ok(pairs.iter().filter_map(pair).collect())
     })
+}
+
+/// Returns the replication factor. A partition that is being reassigned has extra replicas.
+fn replicas(topic: &DescribedTopic) -> usize {
+    topic.partitions.iter().map(|partition| partition.replicas.len()).min().unwrap_or(0)
 }
 
 async fn describe(cluster: &Cluster, names: &[String]) -> Result<BTreeMap<String, DescribedTopic>> {
@@ -195,8 +209,10 @@ pub fn create_destinations<'f>(
 async fn create_topics(job: &Job, pairs: &mut [&mut TopicPair]) -> Result<Vec<Warning>> {
     let Some(first) = pairs.first() else { return Ok(Vec::new()) };
     let defaults = preflight::defaults(&job.destination, &first.to, None).await?;
-    let (mut new, mut left_out) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
-    for pair in pairs {
+
+    let mut new = Vec::new();
+    let mut left_out = BTreeMap::<String, Vec<String>>::new();
+    for pair in pairs.iter_mut() {
         let Some(source) = &pair.configs else {
             let hint = "use a principal that has DescribeConfigs, or create the destination topic yourself";
             return Err(OpsError::blocked(format!("cannot read the configs of topic {}", pair.from), hint));
@@ -208,17 +224,53 @@ async fn create_topics(job: &Job, pairs: &mut [&mut TopicPair]) -> Result<Vec<Wa
         {
             configs.entry(AFTER_MAX.to_owned()).or_insert_with(|| i64::MAX.to_string());
         }
+
         unknown.into_iter().for_each(|name| left_out.entry(name).or_default().push(pair.from.clone()));
         pair.destination_partitions = Some(pair.partitions);
         pair.destination_configs = defaults.clone().into_iter().chain(configs.clone()).to_map();
-        let partitions = i32::try_from(pair.partitions).ok();
-        let configs = configs.into_iter().collect();
-        new.push(NewTopic { name: pair.to.clone(), partitions, configs, ..NewTopic::default() });
+        new.push(NewTopic {
+            name: pair.to.clone(),
+            partitions: i32::try_from(pair.partitions).ok(),
+            replication_factor: i16::try_from(pair.replicas).ok().filter(|factor| *factor > 0),
+            assignment: Vec::new(),
+            configs: configs.into_iter().collect(),
+        });
     }
+
+    fit_replication(&job.destination, pairs, &mut new).await?;
     for outcome in topics::create(&job.destination, &new, job.dry_run).await? {
-        outcome.result.map_err(|refusal| HINTS.error(&outcome.name, refusal))?;
+        let created = outcome.result.map_err(|refusal| HINTS.error(&outcome.name, refusal))?;
+        if let Some(pair) = pairs.iter_mut().find(|pair| pair.to == outcome.name) {
+            pair.destination_replicas = usize::try_from(created.replication_factor).ok();
+        }
     }
     Ok(left_out.iter().map(|(name, topics)| preflight::unknown_config(name, &topics.join(", "))).collect())
+}
+
+/// Lowers the replication factors to what the destination accepts, and notes the minimum ISR that each topic will have.
+async fn fit_replication(destination: &Cluster, pairs: &mut [&mut TopicPair], new: &mut [NewTopic]) -> Result<()> {
+    topics::fit_replication_factors(destination, new).await?;
+    let is_uncapped = MinIsrRule::of(destination).await? == MinIsrRule::Uncapped;
+
+    // The default minimum may depend on the replication factor.
+    let mut defaults = BTreeMap::new();
+    for (pair, topic) in pairs.iter_mut().zip(new) {
+        let Some(factor) = topic.replication_factor else { continue };
+        if let Entry::Vacant(entry) = defaults.entry(factor) {
+            entry.insert(preflight::defaults(destination, &topic.name, Some(factor)).await?);
+        }
+        let Some(mut min_isr) = defaults[&factor].get(MIN_ISR).and_then(|text| text.parse::<i16>().ok()) else {
+            continue;
+        };
+
+        // Such a topic could never accept a write.
+        if is_uncapped && min_isr > factor {
+            min_isr = factor;
+            topic.configs.push((MIN_ISR.to_owned(), min_isr.to_string()));
+        }
+        pair.destination_configs.insert(MIN_ISR.to_owned(), min_isr.to_string());
+    }
+    Ok(())
 }
 
 pub(super) fn partitions_of(topic: &str, count: usize) -> impl Iterator<Item = At> {
@@ -229,8 +281,8 @@ impl TopicPair {
     /// Returns the overrides for the destination of a topic, and the names that its cluster does not know.
     fn wanted_configs(source: &SourceConfigs, defaults: &Configs) -> (Configs, Vec<String>) {
         let (mut configs, unknown) = source.for_destination(defaults);
-        // The topic gets the destination's default replication factor, so the source's minimum may not fit.
-        configs.remove("min.insync.replicas");
+        // The destination may have fewer brokers, so the source's minimum may not fit.
+        configs.remove(MIN_ISR);
         (configs, unknown)
     }
 

@@ -27,11 +27,27 @@ fn a_new_topic_gets_the_effective_configs_of_its_source() {
 }
 
 #[test]
-fn the_preview_and_the_copy_warn_about_a_new_topic_with_fewer_replicas() {
-    let cluster = LocalCluster::start(2, &["default.replication.factor=1"]);
+fn a_new_topic_keeps_the_replication_factor_of_its_source() {
+    let cluster = LocalCluster::start(3, &["default.replication.factor=2"]);
+    for factor in [1, 3] {
+        cluster.tool(&format!("topics create t{factor} --replication-factor {factor}"));
+        let warnings = cluster.tool(&format!("copy t{factor} copied{factor} --create-topics")).err;
+
+        assert!(!warnings.contains("less durable"), "{warnings}");
+        let copied = &cluster.metadata().unwrap().topics[&format!("copied{factor}")];
+        assert_eq!(copied.partitions[0].replicas.len(), factor);
+    }
+}
+
+#[test]
+fn the_preview_and_the_copy_warn_if_the_destination_has_too_few_brokers() {
+    let cluster = LocalCluster::start(2, &[]);
+    let destination = LocalCluster::start(1, &[]);
     cluster.tool("topics create t --replication-factor 2");
+
     for option in ["--dry-run", ""] {
-        let warnings = cluster.tool(&format!("copy t copied --create-topics {option}")).err;
+        let to = destination.bootstrap();
+        let warnings = cluster.tool(&format!("copy t copied --to-bootstrap-server {to} --create-topics {option}")).err;
         assert!(warnings.contains("copied has a replication factor of 1 instead of 2"), "{option}: {warnings}");
     }
 }

@@ -7,6 +7,7 @@ use crate::api::call::Call;
 use crate::api::changes;
 use crate::api::log_limit::limited;
 use crate::runtime::broker::Broker;
+use crate::runtime::cluster::default_replication::with_configured_factor;
 use crate::runtime::security::access::Permissions;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
@@ -50,6 +51,7 @@ pub(super) fn create(
     topics.retain(|topic| attempts.try_start(&topic.name, now, backoff));
     if !topics.is_empty() {
         let request = CreateTopicsRequest { topics, timeout_ms, validate_only: false };
+        let request = with_configured_factor(&broker.config, request);
         logbus_tasks::spawn(forward(Arc::clone(broker), call.clone(), request));
     }
 }

@@ -9,9 +9,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 pub(crate) use self::tiered::accepts_tiered_topics;
+use super::default_replication;
 use crate::runtime::security::authentication::unsigned_tokens;
 use logbus_config::{
-    BrokerConfig, ConfigError, ConfigValidationError, Role, Scope, Type, Warning, describe, effect, has_placeholder,
+    BrokerConfig, ConfigError, ConfigValidationError, Role, Scope, Type, Warning, effect, has_placeholder,
     is_provider_setting, table, validate_broker_config, validate_client_metrics_config, validate_group_config,
     validate_group_configs, validate_topic_config, validate_topic_configs,
 };
@@ -270,9 +271,9 @@ impl ConfigRules for TableRules {
 
     fn topic_configs(&self, image: &MetadataImage, overrides: &BTreeMap<String, String>) -> Vec<CreatableTopicConfigs> {
         let config = self.effective_config(image);
-        let mut entries =
-            describe::describe_topic(&config, overrides.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+        let mut entries = default_replication::describe_topic(&config, image, None, overrides);
         entries.sort_rows_by(|a, b| a.name.cmp(&b.name));
+
         entries
             .into_iter()
             .map(|entry| CreatableTopicConfigs {

@@ -8,6 +8,7 @@ use super::config_rules::{accepts_tiered_topics, scope_of};
 use crate::runtime::broker::Broker;
 use logbus_config::{BrokerConfig, Warning, effect};
 use logbus_model::BrokerId;
+use logbus_state::controller::CLUSTER_MIN_ISR;
 use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};
 
 /// Maximum number of resources that one line names.
@@ -37,9 +38,14 @@ fn log_overridden_min_isr(file: &BrokerConfig, image: &MetadataImage) {
         && file.raw(NAME).is_some()
         && stored.trim() != in_file.to_string()
     {
+        let reason = if stored == CLUSTER_MIN_ISR {
+            "the first controller's file did not set it".to_owned()
+        } else {
+            format!("the cluster stores {NAME}={stored} for all brokers")
+        };
         warn!(
-            "{NAME}={in_file} in the config file has no effect, because the cluster stores {NAME}={stored} for all \
-             brokers; to change that, run `logbus configs set --all-brokers {NAME}={in_file}`"
+            "{NAME}={in_file} in the config file has no effect, because {reason}; \
+             to change that, run `logbus configs set --all-brokers {NAME}={in_file}`"
         );
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct Args {
     /// Number of partitions [default: the cluster's num.partitions]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Replication factor [default: the cluster's default.replication.factor]
+    /// Replication factor [default: default.replication.factor if it is set, else up to 3]
     #[arg(short, long, value_name = "N", visible_alias = "rf", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// Replica assignment, with colons between broker ids and commas between partitions, such as 1:2,2:3

@@ -6,7 +6,7 @@ use super::Active;
 use logbus_log::LogError;
 use logbus_log::storage::{BOOTSTRAP_CHECKPOINT, CheckpointRecord, FIRST_CHECKPOINT, METADATA_DIR, read_checkpoint};
 use logbus_model::BrokerId;
-use logbus_state::controller::Decision;
+use logbus_state::controller::{Decision, MIN_ISR};
 use logbus_state::metadata::{ConfigKind, ELR_FEATURE, MetadataChanges, bootstrap_records};
 use logbus_wire::records::metadata::{AbortTransactionRecord, ConfigRecord, MetadataRecord};
 
@@ -28,15 +28,15 @@ pub(super) fn activation(active: &Active) -> Decision<()> {
         if elr {
             // KIP-966 requires a cluster-wide `min.insync.replicas`. Writing it once keeps a broker's properties file
             // from changing it.
-            let name = "min.insync.replicas";
             records.push(MetadataRecord::ConfigRecord(ConfigRecord {
                 resource_type: ConfigKind::Broker.code(),
                 resource_name: String::new(),
-                name: name.to_owned(),
-                value: Some(active.rules.default_value(ConfigKind::Topic, name).unwrap_or_else(|| "1".to_owned())),
+                name: MIN_ISR.to_owned(),
+                value: Some(active.settings.defaults.cluster_min_isr()),
             }));
         }
     }
+
     let own = &active.settings.registration;
     let mut bootstrapped = active.tip.clone();
     // `EventLoop::process` reports bootstrap records that cannot be applied.

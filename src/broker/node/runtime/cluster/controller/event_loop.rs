@@ -16,7 +16,8 @@ use crate::runtime::cluster::metadata::MetadataCache;
 use crate::runtime::cluster::quorum::{Committed, Leadership, ProposeError, Quorum};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::controller::{
-    BrokerSessions, ConfigRules, Context, Decision, Refusal, UncleanRecoveryManager, offsets_taken,
+    BrokerSessions, ConfigRules, Context, Decision, Refusal, UncleanRecoveryManager, adapt_min_isr, offsets_taken,
+    reassigned_topics,
 };
 use logbus_state::metadata::{ApplyError, LogPosition, MetadataChanges, MetadataImage, record_version};
 use logbus_state::quotas::MutationQuotas;
@@ -150,8 +151,15 @@ impl EventLoop {
         let finish: CommitCallback = Box::new(move |result| {
             let _ = reply.send(result.map(|offset| ControllerReply { answer: response, offset }));
         });
+        let reassigned = reassigned_topics(&records);
         // A response without records may depend on uncommitted records, so it also waits for their commit.
         self.staged.push(StagedCommand { records, padded, end: active.tip.offset(), finish });
+
+        // Any command that changes an ISR may complete a reassignment.
+        let records = adapt_min_isr(&active.ctx(), &reassigned);
+        if !records.is_empty() {
+            self.process_own(|_| Decision { records, answer: () });
+        }
     }
 
     /// Proposes the staged commands. Commands that were queued together are written together.

@@ -80,7 +80,7 @@ async fn start_controller(dir: &Path, session_timeout_ms: i64) -> (Controller, A
             incarnation_id: Uuid::random(),
             ..RegisterControllerRecord::default()
         },
-        defaults: Defaults { num_partitions: 1, replication_factor: 1 },
+        defaults: Defaults::UNSET,
         session_timeout_ms,
     };
     let rules = TableRules::new(BrokerConfig::standalone());
@@ -145,7 +145,7 @@ async fn standalone_node_bootstraps_registers_and_creates_topics() {
     assert_eq!(image.broker(BrokerId(1)).map(|b| (b.epoch, b.is_active())), Some((node.lifecycle.epoch(), true)));
     assert_eq!(
         image.config(&ConfigResource::all_brokers()).and_then(|c| c.get("min.insync.replicas").cloned()).as_deref(),
-        Some("1")
+        Some(logbus_state::controller::CLUSTER_MIN_ISR)
     );
     assert_eq!(node.create("orders", 6).await, 0);
     assert_eq!(node.metadata.image().partition("orders", 5).map(|p| p.leader), Some(BrokerId(1)));

@@ -2,8 +2,12 @@
 
 use super::{Active, Controller, ControllerReply, seed};
 use crate::runtime::security::origin::Requester;
+use crate::runtime::support::log_limit::limited;
 use logbus_model::{TimestampMs, Uuid};
-use logbus_state::controller::{ConfigRules, Decision, Refusal, create_partitions, create_topics, delete_topics};
+use logbus_state::controller::{
+    ConfigRules, Decision, FULL_REPLICATION, Refusal, create_partitions, create_topics, default_replication_factor,
+    delete_topics,
+};
 use logbus_state::metadata::{ConfigKind, MetadataImage};
 use logbus_state::quotas::{MutationQuotas, QuotaClient, Span};
 use logbus_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
@@ -31,6 +35,26 @@ fn apply_quota<A>(
     enforce(&mut active.mutations, &active.tip, client, TimestampMs::steady(), decision)
 }
 
+/// Logs a new topic that gets fewer replicas by default because brokers are cordoned.
+fn log_reduced_replication(active: &Active, request: &CreateTopicsRequest, decision: &Decision<CreateTopicsResponse>) {
+    let factor = default_replication_factor(&active.tip);
+    let is_reduced = (factor as usize) < active.tip.brokers().count().min(FULL_REPLICATION);
+    if !is_reduced || active.settings.defaults.replication_factor.is_some() || decision.records.is_empty() {
+        return;
+    }
+
+    for topic in request.topics.iter().filter(|topic| topic.replication_factor == -1 && topic.assignments.is_empty()) {
+        if decision.answer.topics.iter().any(|result| result.name == topic.name && result.error_code == 0) {
+            limited!(
+                warn,
+                topic = topic.name,
+                "creating the topic with replication factor {factor}, because the other brokers are cordoned; when \
+                 more brokers can take replicas, raise it with `logbus topics alter --replication-factor`"
+            );
+        }
+    }
+}
+
 impl Controller {
     /// Handles CreateTopics. The request handler then waits for [`super::MetadataCache::wait_served`].
     ///
@@ -44,6 +68,7 @@ impl Controller {
         let seed = seed();
         self.execute(move |active, _| {
             let decision = create_topics(&active.ctx(), &request, &mut Uuid::random, seed);
+            log_reduced_replication(active, &request, &decision);
             Ok(apply_quota(active, &requester, 6, decision, MutationQuotas::create_topics))
         })
         .await

@@ -11,6 +11,7 @@ use tracing::info;
 use super::live::{LiveSharePartition, Phase};
 use super::log::{Batches, LogRead};
 use crate::runtime::broker::Broker;
+use crate::runtime::cluster::default_replication::with_configured_factor;
 use crate::runtime::partitions::partition::{Produced, run_blocking};
 use crate::runtime::security::origin::Origin;
 use crate::runtime::support::log_limit::limited;
@@ -265,8 +266,10 @@ impl Writer<'_> {
             configs: vec![set(DeadLetterConfig::TOPIC_ENABLE, "true"), set("message.timestamp.type", "CreateTime")],
             ..Default::default()
         };
-        let origin = Origin::internal(&self.broker.config);
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, ..Default::default() };
+        let request = with_configured_factor(&self.broker.config, request);
+
+        let origin = Origin::internal(&self.broker.config);
         let reply = self.broker.controller.forward(&origin, request).await.map_err(|refusal| refusal.code)?;
         match reply.answer.topics.first().map(|topic| ErrorCode::from_code(topic.error_code)) {
             Some(ErrorCode::None) => {
