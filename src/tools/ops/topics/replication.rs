@@ -26,16 +26,16 @@ pub async fn with_safe_defaults(cluster: &Cluster, topics: &[NewTopic]) -> Resul
     }
 
     let broker = broker_configs(cluster).await?;
-    if !is_left_at_one(&broker, FACTOR) {
+    if !broker.iter().any(|entry| entry.name == FACTOR && entry.source == Source::Default) {
         return Ok(topics);
     }
 
-    // A dedicated controller may have a default that the brokers do not report.
+    // The controller decides. It may have another file than the broker, or run other software.
     let validated = create(cluster, &open, true).await?;
     let single = validated.iter().filter(|outcome| outcome.result.as_ref().is_ok_and(|t| t.replication_factor == 1));
     let single = single.map(|outcome| outcome.name.as_str()).to_set();
 
-    let sets_min_isr = is_left_at_one(&broker, MIN_ISR);
+    let sets_min_isr = is_min_isr_unset(&broker);
     let choices = |topic: &NewTopic| {
         if is_open(&topic) && single.contains(topic.name.as_str()) {
             safe_choices(topic, sets_min_isr)
@@ -75,10 +75,10 @@ async fn broker_configs(cluster: &Cluster) -> Result<Vec<ConfigEntry>> {
     }
 }
 
-/// Returns whether a config is 1 although no broker sets it. Since Kafka 4.1, the controller itself stores a cluster-wide
-/// `min.insync.replicas`, so that level proves nothing.
-fn is_left_at_one(broker: &[ConfigEntry], name: &str) -> bool {
-    let Some(entry) = broker.iter().find(|entry| entry.name == name) else { return false };
+/// Returns whether `min.insync.replicas` is 1 although the broker does not set it. Since Kafka 4.1, the controller itself
+/// stores a cluster-wide value, so that level proves nothing.
+fn is_min_isr_unset(broker: &[ConfigEntry]) -> bool {
+    let Some(entry) = broker.iter().find(|entry| entry.name == MIN_ISR) else { return false };
     let mut sources = entry.synonyms.iter().map(|synonym| synonym.source).chain([entry.source]);
     entry.value.as_deref() == Some("1")
         && sources.all(|source| matches!(source, Source::Default | Source::DynamicBrokerDefault))
@@ -157,12 +157,12 @@ mod tests {
 
     #[test]
     fn only_a_value_of_one_that_no_broker_sets_is_replaced() {
-        assert!(is_left_at_one(&broker("1", &[Source::Default]), MIN_ISR));
-        assert!(is_left_at_one(&broker("1", &[Source::DynamicBrokerDefault, Source::Default]), MIN_ISR));
+        assert!(is_min_isr_unset(&broker("1", &[Source::Default])));
+        assert!(is_min_isr_unset(&broker("1", &[Source::DynamicBrokerDefault, Source::Default])));
 
-        assert!(!is_left_at_one(&broker("1", &[Source::DynamicBrokerDefault, Source::StaticBroker]), MIN_ISR));
-        assert!(!is_left_at_one(&broker("3", &[Source::Default]), MIN_ISR));
-        assert!(!is_left_at_one(&[], MIN_ISR));
+        assert!(!is_min_isr_unset(&broker("1", &[Source::DynamicBrokerDefault, Source::StaticBroker])));
+        assert!(!is_min_isr_unset(&broker("3", &[Source::Default])));
+        assert!(!is_min_isr_unset(&[]));
     }
 
     #[test]

@@ -76,7 +76,7 @@ def query_cluster_state(c: Check) -> None:
 @row("copy", access=Access.WRITE)
 def copy_with_offsets(c: Check) -> None:
     copy, group = c.new_name(), c.new_group(BILLING_OFFSETS)
-    c.run(f"copy app-flights {copy} --create-topics --translate-offsets={group}", warns="less durable")
+    c.run(f"copy app-flights {copy} --create-topics --translate-offsets={group}")
     c.equal(c.oracle.records(copy), c.world.flights)
     c.equal(c.oracle.committed(group, copy), BILLING_OFFSETS)
 
