@@ -18,6 +18,10 @@ const OVERRIDE: i8 = 1;
 const CLUSTER_WIDE: i8 = 3;
 const DEFAULT: i8 = 5;
 
+fn connect(cluster: &LocalCluster) -> TestClient {
+    TestClient::connect(cluster.bootstrap().split(',').next().unwrap())
+}
+
 /// Waits until a config has this value and source.
 #[track_caller]
 fn assert_config(client: &TestClient, resource_type: i8, resource: &str, name: &str, expected: (&str, i8)) {
@@ -46,7 +50,7 @@ fn replication_factor(client: &TestClient, topic: &str) -> usize {
 #[test]
 fn a_new_topic_has_three_replicas_and_needs_two_without_an_override() {
     let cluster = LocalCluster::start(3, &[]);
-    let client = TestClient::connect(cluster.bootstrap());
+    let client = connect(&cluster);
     cluster.tool("topics create t");
     cluster.tool("topics create pair -r 2");
 
@@ -67,7 +71,7 @@ fn a_new_topic_has_three_replicas_and_needs_two_without_an_override() {
 #[test]
 fn the_default_minimum_follows_the_replication_factor() {
     let cluster = LocalCluster::start(3, &[]);
-    let client = TestClient::connect(cluster.bootstrap());
+    let client = connect(&cluster);
     cluster.tool("topics create t -r 1");
 
     for (factor, min_isr) in [(3, "2"), (2, "1")] {
@@ -108,7 +112,7 @@ fn a_factor_in_the_brokers_files_applies_although_the_controller_has_none() {
 #[test]
 fn two_brokers_give_two_replicas_and_report_the_minimum_as_kafka_does() {
     let cluster = LocalCluster::start(2, &[]);
-    let client = TestClient::connect(cluster.bootstrap());
+    let client = connect(&cluster);
     cluster.tool("topics create t -c min.insync.replicas=02");
 
     assert_eq!(replication_factor(&client, "t"), 2);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::change::{NewTopic, create};
 use crate::Result;
+use crate::cluster::listed_brokers;
 use crate::configs::{self, ConfigEntry, Resource, Source};
 use logbus_client::{Cluster, ErrorKind};
 use logbus_model::{CollectRows as _, ErrorCode};
@@ -21,7 +22,7 @@ pub async fn with_safe_defaults(cluster: &Cluster, topics: &[NewTopic]) -> Resul
     let mut topics = topics.to_vec();
     let is_open = |topic: &&NewTopic| topic.replication_factor.is_none() && topic.assignment.is_empty();
     let open: Vec<NewTopic> = topics.iter().filter(is_open).cloned().collect();
-    if open.is_empty() {
+    if open.is_empty() || has_one_broker(cluster).await? {
         return Ok(topics);
     }
 
@@ -58,6 +59,12 @@ pub async fn fit_replication_factors(cluster: &Cluster, topics: &mut [NewTopic])
         factors.map(|replication_factor| NewTopic { replication_factor, ..topic.clone() }).collect()
     };
     choose(cluster, topics, &choices).await
+}
+
+/// Returns whether the cluster is known to have no second broker, not even one that is down.
+async fn has_one_broker(cluster: &Cluster) -> Result<bool> {
+    let live = cluster.recent_metadata(&[]).await?.brokers.len();
+    Ok(live == 1 && listed_brokers(cluster).await.is_ok_and(|listed| listed.nodes.len() == 1))
 }
 
 /// Returns the configs of one broker, or none if ACLs or a managed service hide them.
