@@ -41,9 +41,9 @@
 //! configured the node. `broker/from_env.rs` opens it. The format also adds the empty files `logbus-other-brokers` and
 //! `logbus-ran-with-zookeeper`.
 //!
-//! Format 25 changed no file of the broker. Its samples are in `fixtures/undo-files` and `fixtures/recordings`.
+//! Formats 25 to 27 changed no file of the broker. Their samples are in the other folders of `fixtures`.
 //!
-//! Format 26 (cbdbd655): `orders` has three records, and replicas on the stopped brokers 2 and 3. The values of
+//! Format 28 (cbdbd655): `orders` has three records, and replicas on the stopped brokers 2 and 3. The values of
 //! `min.insync.replicas` have the leading zero that marks a default.
 
 use std::fs;
@@ -222,24 +222,24 @@ fn apache_kafka_starts_on_a_directory_with_a_checkpoint_of_fenced_brokers() {
 /// A single voter never connects to its own endpoint.
 const ONLY_VOTER: &str = "controller.quorum.voters=1@127.0.0.1:9";
 
-fn assert_format_26_data(broker: &str, source: &str) {
+fn assert_format_28_data(broker: &str, source: &str) {
     assert_eq!(tool(broker, "consume orders --from-beginning --until end").out, "a\nb\nc\n");
     let configs = tool(broker, "configs describe --topic orders --all -o csv --columns name,value,source").out;
     assert!(configs.contains(&format!("min.insync.replicas,2,{source}\n")), "{configs}");
 }
 
 #[test]
-fn format_26_directory_keeps_its_default_min_isr() {
-    let broker = start_on_fixture("format-26.tar.gz", &[ONLY_VOTER]);
-    assert_format_26_data(&broker.bootstrap(), "default");
+fn format_28_directory_keeps_its_default_min_isr() {
+    let broker = start_on_fixture("format-28.tar.gz", &[ONLY_VOTER]);
+    assert_format_28_data(&broker.bootstrap(), "default");
 }
 
 #[test]
 #[ignore = "slow: make test-full"]
 fn apache_kafka_reads_the_default_min_isr_as_a_config_of_the_topic() {
-    let broker = start_on_fixture("format-26.tar.gz", &[ONLY_VOTER]);
+    let broker = start_on_fixture("format-28.tar.gz", &[ONLY_VOTER]);
     let Some(kafka) = switch_to_kafka(broker, &["controller.quorum.voters=1@127.0.0.1:{controller}"]) else { return };
-    assert_format_26_data(&kafka.bootstrap(), "topic");
+    assert_format_28_data(&kafka.bootstrap(), "topic");
 }
 
 /// Stops the broker and starts Apache Kafka on a copy of its directory.
