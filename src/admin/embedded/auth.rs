@@ -124,8 +124,15 @@ impl ListenerAuthenticator {
         let config = self.broker.in_force.load_full();
         let Authenticated { principal, listener, expires_at } = match exposure::admit(&config, request) {
             Admission::Unrestricted => return Ok(Identity::unrestricted()),
-            Admission::Anonymous if !self.broker.access.is_on() => return Ok(Identity::unrestricted()),
-            Admission::Anonymous => self.on_own_listener(Principal::anonymous()),
+            Admission::SameUserOnly if !matches!(connection.is_same_user().await, Ok(true)) => {
+                let rule = "this admin daemon holds the password of a Schema Registry, so without credentials it serves \
+                            only the user who runs the broker";
+                return Err(forbidden(format!("{rule}; {}", exposure::remedy(&config))));
+            }
+            Admission::Anonymous | Admission::SameUserOnly if !self.broker.access.is_on() => {
+                return Ok(Identity::unrestricted());
+            }
+            Admission::Anonymous | Admission::SameUserOnly => self.on_own_listener(Principal::anonymous()),
             Admission::Authenticated => match credentials {
                 Some(credentials) => self.check_credentials(credentials, connection).await?,
                 None => self.check_certificate(connection)?,

@@ -25,6 +25,8 @@ pub(super) enum Admission {
     Unrestricted,
     /// It runs as `User:ANONYMOUS`.
     Anonymous,
+    /// It runs as `User:ANONYMOUS` if it comes from the broker's own user, and is refused otherwise.
+    SameUserOnly,
     /// It must authenticate with one of the [`login_listeners`].
     Authenticated,
     /// It is refused, whatever its credentials.
@@ -48,7 +50,13 @@ pub(super) fn admit(config: &BrokerConfig, request: Request) -> Admission {
 
     // Credentials that no listener could verify are meant for a proxy in front of the daemon.
     let signs_in = request.has_credentials && !login_listeners(config).is_empty();
-    if admits_anonymous(config) && !signs_in { Admission::Anonymous } else { Admission::Authenticated }
+    if signs_in || !admits_anonymous(config) {
+        return Admission::Authenticated;
+    }
+
+    // The open listener would not give a caller this password.
+    let holds_password = config.admin_schema_registry_url().is_some_and(|url| url.contains('@'));
+    if holds_password { Admission::SameUserOnly } else { Admission::Anonymous }
 }
 
 /// Returns whether a local caller needs no credentials.
@@ -112,7 +120,7 @@ fn requires_certificate(config: &BrokerConfig, listener: &Listener) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Admission::{Anonymous, Authenticated, Remote, Unrestricted};
+    use super::Admission::{Anonymous, Authenticated, Remote, SameUserOnly, Unrestricted};
     use super::*;
 
     const LOCAL: Request = Request { is_local: true, is_on_loopback: false, has_credentials: false, is_scrape: false };
@@ -138,6 +146,7 @@ mod tests {
             ("PLAINTEXT://:1", "", [Anonymous, Anonymous]),
             ("SSL://:1", "ssl.client.auth=requested", [Anonymous, Anonymous]),
             ("PLAINTEXT://:1,SASL_SSL://:2", "", [Anonymous, Authenticated]),
+            ("PLAINTEXT://:1", "logbus.admin.schema.registry.url=http://ann:secret@r", [SameUserOnly, SameUserOnly]),
             ("SASL_PLAINTEXT://:1", "", [Authenticated, Authenticated]),
             ("SSL://:1", "ssl.client.auth=required", [Authenticated, Authenticated]),
             ("SASL_SSL://:1", "logbus.admin.listener=SSL://:8082", [Authenticated, Authenticated]),

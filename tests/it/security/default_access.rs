@@ -106,3 +106,17 @@ fn a_daemon_with_credentials_serves_only_the_user_who_started_it() {
         }
     }
 }
+
+#[test]
+fn an_open_broker_lends_the_password_of_a_registry_only_to_its_own_user() {
+    let registry = format!("logbus.admin.schema.registry.url=http://ann:secret@127.0.0.1:{}", free_port());
+    let (_node, [admin, _]) = start(&format!("PLAINTEXT://127.0.0.1:{}", free_port()), &registry);
+    assert!(wait_until(|| get_as(&admin, "/v3/clusters", None).status == 200));
+
+    match get_as_nobody(&format!("http://{admin}/v3/clusters")) {
+        Ok(response) => {
+            assert!(response.starts_with("HTTP/1.1 403") && response.contains("allow.everyone"), "{response}")
+        }
+        Err(error) => skip_privileged("a request from another user", &error.to_string()),
+    }
+}

@@ -41,7 +41,10 @@ impl ConnectionInfo {
     }
 
     /// Returns whether the client runs on this machine, as the same user as the daemon.
-    pub(crate) async fn is_same_user(&self) -> io::Result<bool> {
+    ///
+    /// # Errors
+    /// Fails if the operating system does not report the owner of the connection.
+    pub async fn is_same_user(&self) -> io::Result<bool> {
         let Some(local) = self.local_addr else { return Ok(false) };
         let peer = self.peer_addr;
         let look_up = || async {

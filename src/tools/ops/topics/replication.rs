@@ -13,8 +13,8 @@ use logbus_model::{CollectRows as _, ErrorCode};
 const FACTOR: &str = "default.replication.factor";
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// Returns the topics with logbus's default replication, if the cluster would give them one replica only because nobody
-/// configured it: up to three replicas, and two in sync if there are three.
+/// Returns the topics with logbus's default replication, if the cluster would give them one replica only because it is
+/// not configured: up to three replicas, and two in sync if there are three.
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable.

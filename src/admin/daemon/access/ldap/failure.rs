@@ -39,7 +39,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// What the caller is told about a failure.
+/// The reason for a failure that the caller receives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refusal {
     /// Also stands for an unknown user and a locked account, so that a caller cannot tell them apart.
@@ -103,7 +103,7 @@ impl Failure {
         self.refusal
     }
 
-    /// Logs the cause, and returns what the caller is told.
+    /// Logs the cause, and returns the reason for the caller.
     pub(super) fn report(self) -> Refusal {
         self.log();
         self.refusal

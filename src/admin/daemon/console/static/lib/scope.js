@@ -73,6 +73,6 @@ export function isClaimed() {
 
 // If this check fails, the page's own polling of the session repeats it.
 tabs.addEventListener("message", () => request("api/session").then(enterSession, () => {}));
-// The back/forward cache would restore the whole document, whoever is signed in by then.
+// The back/forward cache would restore the whole document, even for another user.
 addEventListener("pagehide", discard);
 addEventListener("pageshow", (event) => event.persisted && restart());
