@@ -357,6 +357,7 @@ impl Log {
         log.fence_unless_disk_full(extended)?;
         let applied = log.apply_written(batches, headers, markers, position);
         log.fence_on_error(applied)?;
+        log.recent.record(first_offset, bytes, now);
 
         Ok(AppendInfo {
             first_offset,

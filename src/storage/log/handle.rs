@@ -14,6 +14,7 @@ use super::files::{FileKind, parse_file_name};
 use super::markers::Markers;
 use super::open::list_file_names;
 use super::producers::{ProducerEntry, ProducerStates};
+use super::recent::RecentAppends;
 use super::segment::Segment;
 use super::unsynced::Changes;
 use super::verify::Corruption;
@@ -56,6 +57,7 @@ pub struct Log {
     pub(super) unreported: u64,
     /// The offset up to which indexes and a producer snapshot have been written, though not necessarily synced.
     pub(super) written_offset: Offset,
+    pub(super) recent: RecentAppends,
     /// The corruption found so far, if any.
     pub(super) corruption: Option<Box<Corruption>>,
     /// The offsets of an earlier run whose transactions have not been compared with the transaction indexes yet.

@@ -31,6 +31,7 @@ mod page_cache;
 mod producer_window;
 pub mod producers;
 mod read;
+mod recent;
 mod reindex;
 mod relocate;
 mod retention;
@@ -75,7 +76,7 @@ pub use scan::LogEntry;
 pub use source::{Source, warm};
 pub use time::TimestampOffset;
 pub use txn_index::{ABORTED_TXN_LEN, AbortedTxn};
-pub use verify::Unchecked;
+pub use verify::{Unchecked, Verified};
 pub use writeback::DirtyRange;
 
 // These are public only for the other crates of logbus.

@@ -28,6 +28,7 @@ use super::files::{FileKind, sync_dir};
 use super::handle::Log;
 use super::markers::{Marker, Markers};
 use super::producers::ProducerStates;
+use super::recent::RecentAppends;
 use super::segment::{Disposal, Segment};
 use super::unsynced::Changes;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
@@ -209,6 +210,7 @@ impl Log {
             last_snapshot: start,
             unlinked: None,
             has_rolled: false,
+            recent: RecentAppends::NONE,
             last_flush: now,
             fence: None,
             retired: VecDeque::new(),

@@ -10,8 +10,9 @@ use super::scan::{Scanner, Step};
 use super::segment::Segment;
 use super::source::Source;
 use super::txn_index::{AbortedTxn, read_txn_index};
-use super::verify::{MAX_VERIFY_BYTES, Unchecked};
-use logbus_model::Offset;
+use super::validity::Bounds;
+use super::verify::Unchecked;
+use logbus_model::{Offset, TimestampMs};
 
 /// A range of whole batches in a file. The file stays readable while the slice exists, even if the segment is deleted.
 #[derive(Clone, Debug)]
@@ -24,16 +25,13 @@ pub struct FileSlice {
     pub len: usize,
     /// Base offset of the segment.
     pub segment_base: Offset,
-    /// Whether this process wrote it recently, so that it is almost certainly in the page cache.
+    /// Whether it was just appended, so that it is almost certainly in the page cache.
     pub hot: bool,
     /// An offset above every record in the slice: the bound for [`Log::aborted_transactions`].
     pub upper_bound: Offset,
-    /// Set if the batches have not been verified yet ([`FileSlice::check`]).
+    /// Set if the batches must be verified before they are served ([`FileSlice::verify`]).
     pub unchecked: Option<Unchecked>,
 }
-
-/// Appended data is assumed to be in the page cache until this many more bytes have been appended.
-const HOT_BYTES: u64 = 64 * 1024 * 1024;
 
 impl Log {
     /// Finds the batches from `offset` up to `max_offset` (the high watermark, last stable offset or log end offset).
@@ -50,7 +48,7 @@ impl Log {
         max_offset: Offset,
         at_least_one_batch: bool,
     ) -> Result<Option<FileSlice>, ReadError> {
-        self.read_from(Source::Disk, offset, max_bytes, max_offset, at_least_one_batch)
+        self.read_from(Source::Disk, offset, max_bytes, max_offset, at_least_one_batch, TimestampMs::now())
     }
 
     /// Like [`Log::read`], for a caller that may not want to block on the disk during the lookup.
@@ -61,6 +59,7 @@ impl Log {
         max_bytes: usize,
         max_offset: Offset,
         at_least_one_batch: bool,
+        now: TimestampMs,
     ) -> Result<Option<FileSlice>, ReadError> {
         let start = self.local_start_offset();
         if offset < start || offset > self.end {
@@ -77,19 +76,20 @@ impl Log {
             let Some(from) = segment.position_of(offset, source)? else { continue };
 
             let end_offset = self.segments.get(index + 1).map_or(self.end, |next| next.base);
-            let starts_verified = !segment.unchecked.contains(&from);
-            let max_bytes = if starts_verified { max_bytes } else { max_bytes.min(MAX_VERIFY_BYTES) };
             let params = ReadParams { source, max_bytes, max_offset, at_least_one_batch };
             let Some(mut slice) = read_segment(segment, from, params, end_offset)? else { return Ok(None) };
 
-            let to = from + slice.len as u64;
-            let is_verified =
-                segment.unchecked.is_empty() || segment.unchecked.end <= from || to <= segment.unchecked.start;
-            if !is_verified {
-                let requested = offset.max(segment.base);
-                slice.unchecked = Some(Unchecked { requested, upper_bound: end_offset, segment_end: segment.size });
+            slice.hot = self.recent.contains(offset, now);
+            if !slice.hot {
+                slice.unchecked = Some(Unchecked {
+                    requested: offset.max(segment.base),
+                    bounds: Bounds { next: segment.min_offset_at(from), end: end_offset },
+                    range_end: from + slice.len as u64,
+                    segment_end: segment.size,
+                    truncations: self.truncations,
+                    is_suspect: self.corruption.is_some(),
+                });
             }
-            slice.hot = self.is_hot(index, from);
             return Ok(Some(slice));
         }
         Ok(None)
@@ -115,20 +115,6 @@ impl Log {
 
         found.sort_by_key(|txn| txn.first_offset);
         Ok(found)
-    }
-
-    /// Returns whether the data from `position` on was written recently, and after the log was opened.
-    fn is_hot(&self, segment: usize, position: u64) -> bool {
-        let [segment, later @ ..] = &self.segments[segment..] else { return false };
-        let mut newer_bytes = segment.size.saturating_sub(position);
-        if position < segment.written_from || newer_bytes > HOT_BYTES {
-            return false;
-        }
-
-        later.iter().all(|segment| {
-            newer_bytes += segment.size;
-            newer_bytes <= HOT_BYTES
-        })
     }
 
     /// Returns the index of the segment whose range contains `offset`.

@@ -161,8 +161,8 @@ pub(crate) struct Scanner<'a> {
     position: u64,
     end: u64,
     chunk: usize,
-    /// Set if only headers are read.
-    headers_from: Option<Source>,
+    source: Source,
+    reads_only_headers: bool,
     buffer: Vec<u8>,
     buffer_at: u64,
 }
@@ -175,7 +175,8 @@ impl<'a> Scanner<'a> {
             position: from,
             end,
             chunk,
-            headers_from: None,
+            source: Source::Disk,
+            reads_only_headers: false,
             buffer: Vec::new(),
             buffer_at: from,
         }
@@ -183,7 +184,12 @@ impl<'a> Scanner<'a> {
 
     /// Creates a scanner for a lookup. It reads ahead only after small batches, where the next headers are close.
     pub(crate) fn for_headers(file: &'a File, name: LazyPath<'a>, from: u64, end: u64, source: Source) -> Scanner<'a> {
-        Scanner { headers_from: Some(source), ..Scanner::new(file, name, from, end, HEADER_LEN) }
+        Scanner { source, reads_only_headers: true, ..Scanner::new(file, name, from, end, HEADER_LEN) }
+    }
+
+    /// Sets the source that the scanner may read from.
+    pub(crate) fn with_source(self, source: Source) -> Scanner<'a> {
+        Scanner { source, ..self }
     }
 
     /// Creates a scanner that continues where another was suspended.
@@ -194,7 +200,7 @@ impl<'a> Scanner<'a> {
         chunk: usize,
         (position, buffer, buffer_at): (u64, Vec<u8>, u64),
     ) -> Scanner<'a> {
-        Scanner { file, name: path.into(), position, end, chunk, headers_from: None, buffer, buffer_at }
+        Scanner { buffer, buffer_at, ..Scanner::new(file, path, position, end, chunk) }
     }
 
     /// Moves back to `position`, keeping the buffer.
@@ -217,9 +223,9 @@ impl<'a> Scanner<'a> {
         if !have {
             let want = (self.chunk as u64).min(self.end - at) as usize;
             self.buffer_at = at;
-            if let Some(source) = self.headers_from {
+            if self.reads_only_headers || self.source == Source::PageCache {
                 self.buffer.resize(want, 0);
-                source.read(self.file, &mut self.buffer, at, || self.name.path())?;
+                self.source.read(self.file, &mut self.buffer, at, || self.name.path())?;
             } else {
                 fill(self.file, &mut self.buffer, want, at).map_err(|source| self.read_error(source))?;
             }
@@ -240,7 +246,7 @@ impl<'a> Scanner<'a> {
             Err(reason) => return Ok(Step::Torn(reason)),
         };
         self.position = entry.end();
-        if self.headers_from.is_some() {
+        if self.reads_only_headers {
             self.chunk = if entry.size < LOOKUP_CHUNK as u64 { LOOKUP_CHUNK } else { HEADER_LEN };
         }
         Ok(Step::Entry(entry))

@@ -7,7 +7,6 @@ mod timestamps;
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};
 use std::io::IoSlice;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -69,8 +68,6 @@ pub(crate) struct Segment {
     pub(crate) size: u64,
     /// The position from which the data was written after the segment was opened.
     pub(crate) written_from: u64,
-    /// The range that existed when the file was opened and has not been scanned or verified since.
-    pub(crate) unchecked: Range<u64>,
     /// The position up to which [`Log::take_appended`](super::Log::take_appended) has reported the data.
     pub(crate) reported: u64,
     /// The position up to which [`Log::take_dirty`](super::Log::take_dirty) has returned the data.
@@ -105,7 +102,6 @@ impl Segment {
             base,
             size,
             written_from: size,
-            unchecked: 0..size,
             reported: size,
             dirty_from: size,
             has_transactions: false,

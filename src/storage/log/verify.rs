@@ -1,6 +1,5 @@
-//! Detects corruption on read. A range that this process has not written or scanned is verified once, before it is
-//! served, and so is one that was marked as unverified. A disk may return wrong data, and a batch's CRC covers neither
-//! its base offset nor its leader epoch.
+//! Detects corruption on read. Every range is verified each time it is served, unless it was just appended (`recent`).
+//! A disk may return wrong data, and a batch's CRC covers neither its base offset nor its leader epoch.
 //!
 //! This module and `read` depend on each other, because they are two halves of `handle`.
 
@@ -9,25 +8,41 @@ use std::ops::RangeBounds;
 use std::path::Path;
 
 use super::error::LogError;
-use super::files::{FileKind, parse_file_name, segment_file_name};
+use super::files::parse_file_name;
 use super::handle::Log;
 use super::read::FileSlice;
-use super::scan::{LOOKUP_CHUNK, SCAN_CHUNK, Scanner, Step};
+use super::scan::{LOOKUP_CHUNK, LazyPath, LogEntry, SCAN_CHUNK, Scanner, Step};
+use super::source::Source;
 use super::validity::{Bounds, Defect};
 use logbus_model::Offset;
 
-/// Maximum size of a read that needs verification, because the reader has to wait for it.
-pub(super) const MAX_VERIFY_BYTES: usize = 1 << 20;
+/// Size of one read from the page cache. The buffer stays in the CPU's cache until its checksum is computed.
+const CACHED_CHUNK: usize = 64 << 10;
 
 /// The expected bounds of a range that must be verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unchecked {
     /// The offset that its first batch must reach.
     pub(super) requested: Offset,
-    /// An offset above every record of the segment.
-    pub(super) upper_bound: Offset,
+    /// The offsets that its first batch may have.
+    pub(super) bounds: Bounds,
+    /// The position at which its last batch must end.
+    pub(super) range_end: u64,
     /// Size of the segment.
     pub(super) segment_end: u64,
+    /// The log's truncation count when the range was looked up.
+    pub(super) truncations: u64,
+    /// Whether corruption had been found in the log.
+    pub(super) is_suspect: bool,
+}
+
+/// The valid batches at the start of a range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Verified {
+    /// Their size in bytes.
+    pub len: usize,
+    /// The offset after them.
+    next: Offset,
 }
 
 /// The corruption found in a log.
@@ -60,99 +75,106 @@ impl FileSlice {
         self.unchecked.is_some()
     }
 
+    /// Returns whether the slice must be verified, and its log is known to have corruption.
+    pub fn is_suspect(&self) -> bool {
+        self.unchecked.is_some_and(|expected| expected.is_suspect)
+    }
+
+    /// Returns whether an unchecked slice was looked up before the latest of a log's `truncations`. The range may then
+    /// hold other records, so a failed verification proves nothing.
+    pub fn predates(&self, truncations: u64) -> bool {
+        self.unchecked.is_some_and(|expected| expected.truncations != truncations)
+    }
+
     /// Verifies each batch's CRC, and that its offsets fit between those of its neighbours. This reads the range, so it
-    /// may be slow. `dir` is the log's directory.
+    /// may be slow. `dir` is the log's directory, for the error.
     ///
-    /// Returns the number of valid bytes, up to the first corrupt batch.
+    /// It stops before the first corrupt batch. If [`FileSlice::first`] has cut a batch, it covers that whole batch.
     ///
     /// # Errors
     /// [`LogError::Corrupt`] with the file and position if the first batch is corrupt, or [`LogError::Io`].
-    pub fn check(&self, dir: &Path) -> Result<usize, LogError> {
-        self.unchecked.map_or(Ok(self.len), |expected| self.check_within(expected, dir))
+    pub fn verify(&self, dir: &Path) -> Result<Verified, LogError> {
+        self.verify_from(Source::Disk, dir)
     }
 
-    /// Like [`FileSlice::check`], also for batches that were verified or written before. It is for readers in the broker,
-    /// whose records no client verifies.
-    ///
-    /// # Errors
-    /// As for [`FileSlice::check`].
-    pub fn check_all(&self, dir: &Path) -> Result<usize, LogError> {
-        let segment_end = self.position + self.len as u64;
-        let whole_slice = Unchecked { requested: self.segment_base, upper_bound: self.upper_bound, segment_end };
-        self.check_within(self.unchecked.unwrap_or(whole_slice), dir)
+    /// Like [`FileSlice::verify`], but also stops before a batch that is not in the page cache. Returns `None` if it
+    /// cannot verify the first batch, for whatever reason. [`FileSlice::verify`] then reports any error.
+    pub fn verify_cached(&self) -> Option<Verified> {
+        self.verify_from(Source::PageCache, Path::new("")).ok()
     }
 
-    fn check_within(&self, expected: Unchecked, dir: &Path) -> Result<usize, LogError> {
-        let path = dir.join(segment_file_name(self.segment_base, FileKind::Log));
-        let chunk = SCAN_CHUNK.min(self.len).max(LOOKUP_CHUNK);
-        let mut scanner = Scanner::new(&self.file, &path, self.position, expected.segment_end, chunk);
-        let Some((position, reason)) = self.find_corruption(&mut scanner, expected)? else { return Ok(self.len) };
-
-        // The valid batches are served. The read that starts at the invalid one reports it.
-        if position > self.position {
-            return Ok((position - self.position) as usize);
-        }
-        Err(LogError::corrupt(&path, format!("invalid batch at position {position}: {reason}")))
+    /// Splits the slice into its verified batches and the rest, if there is any.
+    pub fn split(&self, verified: Verified) -> (FileSlice, Option<FileSlice>) {
+        let Verified { len, next } = verified;
+        let rest = (len < self.len).then(|| FileSlice {
+            position: self.position + len as u64,
+            len: self.len - len,
+            unchecked: self.unchecked.map(|all| Unchecked { bounds: Bounds { next, ..all.bounds }, ..all }),
+            ..self.clone()
+        });
+        (FileSlice { len, unchecked: None, ..self.clone() }, rest)
     }
 
-    /// Returns the position of the first invalid batch, and what is wrong with it.
-    fn find_corruption(
-        &self,
-        scanner: &mut Scanner<'_>,
-        expected: Unchecked,
-    ) -> Result<Option<(u64, InvalidBatch)>, LogError> {
+    /// Returns the expected bounds, also of a slice that was just appended.
+    fn expected(&self) -> Unchecked {
         let end = self.position + self.len as u64;
-        let mut bounds = Bounds { next: self.segment_base, end: expected.upper_bound };
-        while scanner.position() < end {
-            let position = scanner.position();
-            let reason = match scanner.next()? {
-                Step::End => InvalidBatch::EndOfFile,
-                Step::Torn(reason) => InvalidBatch::Torn(reason),
-                Step::Entry(entry) if entry.end() > end => InvalidBatch::BeyondRange,
-                Step::Entry(entry) if position == self.position && entry.last_offset < expected.requested => {
-                    InvalidBatch::Defect(Defect::Offset { found: entry.base_offset, expected: expected.requested })
+        self.unchecked.unwrap_or(Unchecked {
+            requested: self.segment_base,
+            bounds: Bounds { next: self.segment_base, end: self.upper_bound },
+            range_end: end,
+            segment_end: end,
+            truncations: 0,
+            is_suspect: false,
+        })
+    }
+
+    fn verify_from(&self, source: Source, dir: &Path) -> Result<Verified, LogError> {
+        let expected = self.expected();
+        let path = LazyPath::Segment { dir, base: self.segment_base };
+        let max_chunk = if source == Source::PageCache { CACHED_CHUNK } else { SCAN_CHUNK };
+        let chunk = self.len.clamp(LOOKUP_CHUNK, max_chunk);
+        let mut scanner =
+            Scanner::new(&self.file, path, self.position, expected.segment_end, chunk).with_source(source);
+
+        let mut verified = Verified { len: 0, next: expected.bounds.next };
+        while verified.len < self.len {
+            let bounds = Bounds { next: verified.next, ..expected.bounds };
+            match next_batch(&mut scanner, Unchecked { bounds, ..expected }) {
+                Ok(Ok(entry)) => {
+                    verified = Verified { len: (entry.end() - self.position) as usize, next: entry.last_offset.next() };
                 }
-                Step::Entry(entry) => match scanner.find_defect(&entry, bounds)? {
-                    Some(defect) => InvalidBatch::Defect(defect),
-                    None => {
-                        bounds.next = entry.last_offset.next();
-                        continue;
-                    }
-                },
-            };
-            return Ok(Some((position, reason)));
+                // The valid batches are served. The read that starts after them reports the problem.
+                Ok(Err(_)) | Err(LogError::NotCached { .. }) if verified.len > 0 => break,
+                Ok(Err(reason)) => {
+                    let reason = format!("invalid batch at position {}: {reason}", self.position);
+                    return Err(LogError::corrupt(&path.path(), reason));
+                }
+                Err(error) => return Err(error),
+            }
         }
-        Ok(None)
+        Ok(verified)
     }
 }
 
-impl Log {
-    /// Records that a range was verified, so that it need not be verified again.
-    pub fn mark_verified(&mut self, slice: &FileSlice) {
-        let from = slice.position;
-        let to = slice.position + slice.len as u64;
-        let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == slice.segment_base) else { return };
-
-        // Readers move forward, so only the ends of the unverified range shrink. A range in the middle is verified
-        // again later.
-        let unchecked = &mut segment.unchecked;
-        if from <= unchecked.start && unchecked.start < to {
-            unchecked.start = to.min(unchecked.end);
-        } else if from < unchecked.end && unchecked.end <= to {
-            unchecked.end = from;
+/// Returns the scanner's next batch, or what is wrong with it.
+fn next_batch(scanner: &mut Scanner<'_>, expected: Unchecked) -> Result<Result<LogEntry, InvalidBatch>, LogError> {
+    let reason = match scanner.next()? {
+        Step::End => InvalidBatch::EndOfFile,
+        Step::Torn(reason) => InvalidBatch::Torn(reason),
+        Step::Entry(entry) if entry.end() > expected.range_end => InvalidBatch::BeyondRange,
+        Step::Entry(entry) if entry.last_offset < expected.requested => {
+            let next = expected.requested.max(expected.bounds.next);
+            InvalidBatch::Defect(Defect::Offset { found: entry.base_offset, expected: next })
         }
-    }
+        Step::Entry(entry) => match scanner.find_defect(&entry, expected.bounds)? {
+            Some(defect) => InvalidBatch::Defect(defect),
+            None => return Ok(Ok(entry)),
+        },
+    };
+    Ok(Err(reason))
+}
 
-    /// Makes the next read of a range verify it, although this process has written or verified it.
-    pub fn mark_unverified(&mut self, slice: &FileSlice) {
-        let from = slice.position;
-        let to = slice.position + slice.len as u64;
-        let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == slice.segment_base) else { return };
-
-        let unchecked = &mut segment.unchecked;
-        *unchecked = if unchecked.is_empty() { from..to } else { unchecked.start.min(from)..unchecked.end.max(to) };
-    }
-
+impl Log {
     /// Records corruption in a segment. Returns whether it is new and should be reported. Ignores a segment that was
     /// deleted during the read.
     pub fn found_damaged(&mut self, segment: Offset, error: &LogError) -> bool {

@@ -1,5 +1,5 @@
-//! Verifies the transaction indexes of an earlier run before a `read_committed` fetch relies on them. As with the
-//! batches themselves, each range is verified once, on its first read.
+//! Verifies the transaction indexes of an earlier run before a `read_committed` fetch relies on them. Each
+//! range is verified once, on its first read.
 //!
 //! The outcome of a transaction is in its marker, which may be far beyond the fetched range. So the owner of the log
 //! alternates between [`Log::next_abort_range`], with its lock, and [`AbortVerification::scan`], without it.

@@ -1,6 +1,8 @@
 //! Which records the members of a share group get, and in which fetch.
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite};
@@ -114,6 +116,26 @@ fn the_share_coordinator_applies_the_max_message_bytes_of_its_topic() {
     assert_eq!(member.acknowledge(&scattered, ACCEPT), Err(ErrorCode::UnknownServerError));
     assert_eq!(member.fetch(500), records);
     member.acknowledge(&records, ACCEPT).unwrap();
+}
+
+#[test]
+fn a_member_gets_only_the_records_before_a_corrupt_batch() {
+    let mut broker =
+        Broker::with(&["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
+    tool(&broker, "configs set --group g share.auto.offset.reset=earliest");
+    for _ in 0..2 {
+        assert_eq!(client.produce("t", 0, batch_of(&vec![b'x'; 100_000], TimestampMs::now())).error_code, 0);
+    }
+    // The restart ends the time in which the records are not verified.
+    broker.terminate();
+    broker.restart();
+    assert_eq!(TestClient::connect(&broker.bootstrap()).read("t", 0, 2).len(), 2);
+
+    let segment = broker.data().join("t-0/00000000000000000000.log");
+    File::options().write(true).open(segment).unwrap().write_all_at(b"y", 150_000).unwrap();
+    assert_eq!(ShareMember::join(&broker.bootstrap(), "a").fetch(500), [(0, 0)]);
 }
 
 /// Appends one batch of records, each a key and a value, to partition 0.

@@ -11,6 +11,7 @@ use logbus_wire::batch::BatchHeader;
 use logbus_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
 
 use crate::support::harness::{Broker, logbus, wait_until};
@@ -84,6 +85,55 @@ fn single_broker_logs_corrupt_batches_and_serves_the_rest() {
     assert_eq!(code(&client.produce("orders", 0, batch_of(b"more", TimestampMs::now()))), ErrorCode::None);
     let health = logbus(["health", "--sample", "0", "-o", "json", "-b", &broker.bootstrap()]).output().unwrap();
     assert!(!health.status.success() && String::from_utf8_lossy(&health.stdout).contains("segment-corrupt:orders-0"));
+}
+
+/// Changes `amount=100` to `amount=900` in a segment, with an ordinary write.
+fn change_amount(segment: &Path) {
+    let position = fs::read(segment).unwrap().windows(10).position(|bytes| bytes == b"amount=100").unwrap();
+    fs::File::options().write(true).open(segment).unwrap().write_all_at(b"9", position as u64 + 7).unwrap();
+}
+
+#[test]
+fn a_batch_that_changes_under_a_running_broker_is_not_served() {
+    let broker = Broker::start();
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("payments", 1, &[]);
+    assert_eq!(code(&client.produce("payments", 0, batch_of(b"amount=100", TimestampMs::now()))), ErrorCode::None);
+    assert_eq!(client.read("payments", 0, 1), [b"amount=100"]);
+
+    change_amount(&segments(&broker.data().join("payments-0"))[0]);
+
+    // A batch is not verified in the first two seconds after its append.
+    assert!(wait_until(|| client.fetch("payments", 0, 0).error_code == ErrorCode::CorruptMessage.code()));
+    assert!(client.fetch("payments", 0, 0).records.is_none_or(|records| records.is_empty()));
+    broker.wait_for_log("the log is corrupt");
+}
+
+#[test]
+fn a_large_response_stops_before_a_corrupt_batch_and_the_next_fetch_gets_the_valid_ones() {
+    let mut broker = Broker::start();
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("payments", 1, &[]);
+    for value in [vec![b'x'; 200_000], b"amount=100".to_vec()] {
+        assert_eq!(code(&client.produce("payments", 0, batch_of(&value, TimestampMs::now()))), ErrorCode::None);
+    }
+    // The restart ends the time in which the records are not verified.
+    broker.terminate();
+    broker.restart();
+    let client = TestClient::connect(&broker.bootstrap());
+    assert_eq!(client.read("payments", 0, 2).len(), 2);
+
+    let segment = segments(&broker.data().join("payments-0")).remove(0);
+    change_amount(&segment);
+
+    let partitions = vec![FetchPartition { partition_max_bytes: 1 << 20, ..FetchPartition::default() }];
+    let topics = vec![FetchTopic { topic: "payments".to_owned(), partitions, ..FetchTopic::default() }];
+    assert!(client.try_send(&FetchRequest { topics, ..FetchRequest::default() }).is_err());
+    broker.wait_for_log("the log is corrupt");
+
+    let client = TestClient::connect(&broker.bootstrap());
+    assert_eq!(client.fetch("payments", 0, 0).records.unwrap().len(), batch_positions(&segment)[1]);
+    assert_eq!(client.fetch("payments", 0, 1).error_code, ErrorCode::CorruptMessage.code());
 }
 
 /// Returns a killed broker whose only partition has 20 records, and the partition's segment.
@@ -257,7 +307,7 @@ fn a_repair_waits_until_the_isr_can_spare_the_replica() {
     let values = [[b'a'; 5_000], [b'b'; 5_000], [b'c'; 5_000]];
     values.iter().for_each(|value| cluster.produce(0, "orders", value));
 
-    // A broker verifies only what an earlier process wrote.
+    // The restart ends the time in which the records are not verified.
     cluster.nodes[0].stop();
     let replicas = [0, 1, 2].map(|node| cluster.nodes[node].path("data/orders-0"));
     flip(&segments(&replicas[0])[0], 100, 3);

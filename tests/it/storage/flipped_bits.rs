@@ -128,7 +128,7 @@ fn is_in_leader_epoch(segment: &[u8], byte: usize) -> bool {
 }
 
 /// Reads the whole log as a broker does for a fetch. Returns the offsets that could not be read.
-fn read_all(log: &mut Log, written: &Written, rng: &mut SeededRng, context: &str) -> BTreeSet<i64> {
+fn read_all(log: &Log, written: &Written, rng: &mut SeededRng, context: &str) -> BTreeSet<i64> {
     let mut refused = BTreeSet::new();
     let end = log.end_offset();
     assert!(end <= written.end, "{context}: the log ends at {end}, but only {} records were written", written.end);
@@ -145,15 +145,14 @@ fn read_all(log: &mut Log, written: &Written, rng: &mut SeededRng, context: &str
             }
             Err(error) => panic!("{context}: {error}"),
         };
-        let slice = match slice.check(log.dir()) {
-            Ok(bytes) => slice.first(bytes),
+        let slice = match slice.verify(log.dir()) {
+            Ok(verified) => slice.first(verified.len),
             Err(fault) => {
                 assert_has_location(&fault, context);
                 refused.insert(base);
                 continue;
             }
         };
-        log.mark_verified(&slice);
         let mut bytes = vec![0; slice.len];
         slice.read_exact_at(&mut bytes, 0).unwrap();
         assert!(
@@ -206,7 +205,7 @@ fn flip_one(dir: &Path, written: &Written, rng: &mut SeededRng, outcomes: &mut O
     fs::write(dir.join(name), damaged).unwrap();
     outcomes.flips += 1;
 
-    let (mut log, report) = match Log::open(dir, config(), spec, NOW) {
+    let (log, report) = match Log::open(dir, config(), spec, NOW) {
         Ok(opened) => opened,
         Err(fault) => {
             assert_has_location(&fault, &context);
@@ -214,7 +213,7 @@ fn flip_one(dir: &Path, written: &Written, rng: &mut SeededRng, outcomes: &mut O
             return;
         }
     };
-    let refused = read_all(&mut log, written, rng, &context);
+    let refused = read_all(&log, written, rng, &context);
     assert!(refused.len() <= 20, "{context}: one bit made {} batches unreadable", refused.len());
     let is_truncated = log.end_offset() < end;
     assert!(!is_truncated || !report.notes.is_empty(), "{context}: records were truncated without a recovery note");

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,6 +17,8 @@ use super::pipeline::{CompletedRequest, Session};
 use super::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
 use crate::runtime::cluster::controller_link::sender;
+use crate::runtime::partitions::replicas::Replicas;
+use logbus_log::FileSlice;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_state::access::CLUSTER;
@@ -53,13 +56,13 @@ pub(super) async fn handle(broker: Arc<Broker>, call: Call, envelope: EnvelopeRe
     let principal = if broker.access.is_on() { principal } else { call.origin.principal.clone() };
     let listener = Arc::clone(&call.origin.listener);
     let peer = SocketAddr::new(client, 0);
-    let mut session = Session::authenticated(broker, listener, peer, principal);
+    let mut session = Session::authenticated(Arc::clone(&broker), listener, peer, principal);
     let (reply, throttle_time) = dispatch_and_wait(&mut session, envelope.request_data).await;
     // Apply the throttle time here, because the client's next request may go to another broker.
     tokio::time::sleep(throttle_time).await;
     match reply {
         Reply::Send(response) | Reply::Exempt(response) | Reply::Held(Some(response), _) => {
-            match response_bytes(response).await {
+            match response_bytes(response, &broker.replicas).await {
                 // Skip the length prefix.
                 Ok(bytes) => EnvelopeResponse { response_data: Some(bytes.slice(4..)), error_code: 0 },
                 Err(e) => refused(&e),
@@ -94,10 +97,10 @@ pub(crate) async fn dispatch_and_wait(session: &mut Session, frame: Bytes) -> (R
 }
 
 /// Returns a response as contiguous bytes, including its length prefix.
-async fn response_bytes(response: Response) -> io::Result<Bytes> {
+async fn response_bytes(response: Response, replicas: &Arc<Replicas>) -> io::Result<Bytes> {
     let mut bytes = Vec::with_capacity(response.len());
     for chunk in response.chunks {
-        bytes.extend_from_slice(&chunk_bytes(chunk).await?);
+        bytes.extend_from_slice(&chunk_bytes(chunk, replicas).await?);
     }
     Ok(bytes.into())
 }
@@ -105,17 +108,26 @@ async fn response_bytes(response: Response) -> io::Result<Bytes> {
 /// Returns the bytes of a response chunk.
 ///
 /// # Errors
-/// Returns an error if a log segment cannot be read.
-pub(crate) async fn chunk_bytes(chunk: Chunk) -> io::Result<Bytes> {
+/// Returns an error if a log segment cannot be read, or is corrupt.
+pub(crate) async fn chunk_bytes(chunk: Chunk, replicas: &Arc<Replicas>) -> io::Result<Bytes> {
     match chunk {
         Chunk::Bytes(bytes) => Ok(bytes),
         // The range may not be in the page cache, so keep the read off the async workers.
         Chunk::File(slice) => {
-            let read = move || {
-                let mut bytes = vec![0; slice.len];
-                slice.read_exact_at(&mut bytes, 0).map(|()| bytes.into())
-            };
-            logbus_tasks::spawn_blocking(read).await?
+            let replicas = Arc::clone(replicas);
+            logbus_tasks::spawn_blocking(move || read_range(&slice, &replicas)).await?
         }
     }
+}
+
+/// Verifies a range if necessary, and copies it. This may block on the disk.
+fn read_range(slice: &FileSlice, replicas: &Replicas) -> io::Result<Bytes> {
+    let mut unchecked = if slice.is_unchecked() { Some(slice.clone()) } else { None };
+    while let Some(range) = unchecked {
+        let verified = range.verify(Path::new("")).inspect_err(|_| replicas.report_invalid_range(&range));
+        (_, unchecked) = range.split(verified.map_err(io::Error::other)?);
+    }
+
+    let mut bytes = vec![0; slice.len];
+    slice.read_exact_at(&mut bytes, 0).map(|()| bytes.into())
 }

@@ -9,6 +9,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,7 +19,7 @@ use tokio::sync::{Semaphore, oneshot};
 use super::unsent_range::UnsentRange;
 use crate::runtime::storage::page_cache::PageCacheBound;
 use crate::runtime::support::workers::Workers;
-use logbus_log::{CachedRange, FileSlice};
+use logbus_log::{CachedRange, FileSlice, LogError, Verified};
 
 /// Number of reader threads per disk.
 const THREADS: usize = 4;
@@ -34,7 +35,16 @@ struct Job {
     bytes_ahead: usize,
     /// Time at which to stop reading ahead. It includes the wait in the queue, so a busy disk reads only what is needed.
     deadline: Instant,
-    done: oneshot::Sender<io::Result<FileSlice>>,
+    done: oneshot::Sender<io::Result<ColdRead>>,
+}
+
+/// The result of a job.
+#[derive(Debug)]
+pub(super) struct ColdRead {
+    /// The whole range that it tried to read, including the read-ahead.
+    pub(super) range: FileSlice,
+    /// The valid batches at the start of the range, if that was unchecked.
+    pub(super) verified: Option<Verified>,
 }
 
 /// The reader threads of one disk and their queue. Each connection submits one short range at a time, which keeps the
@@ -70,8 +80,8 @@ impl ColdReads {
         Arc::clone(self.disks.write().entry(device).or_insert(disk))
     }
 
-    /// Reads the range into the page cache, and up to `bytes_ahead` after it. Returns the whole range that it tried.
-    pub(super) async fn warm(&self, slice: FileSlice, bytes_ahead: usize) -> io::Result<FileSlice> {
+    /// Reads the range into the page cache, and up to `bytes_ahead` after it. An unchecked range is verified as it is read.
+    pub(super) async fn warm(&self, slice: FileSlice, bytes_ahead: usize) -> io::Result<ColdRead> {
         let deadline = Instant::now() + MAX_READ_AHEAD_TIME;
         // The inode of an open file is in memory, so this does not wait for the disk.
         let metadata = slice.file.metadata().map_err(|error| UnsentRange::attach(&slice, error))?;
@@ -92,16 +102,17 @@ fn run(job: Job, page_cache: Option<&PageCacheBound>) {
     }
 
     let result = read(&job.slice, job.bytes_ahead, job.deadline);
-    if let (Ok(range), Some(page_cache)) = (&result, page_cache) {
-        page_cache.read(CachedRange::from(range));
+    if let (Ok(read), Some(page_cache)) = (&result, page_cache) {
+        page_cache.read(CachedRange::from(&read.range));
     }
     let _ = job.done.send(result);
 }
 
-fn read(slice: &FileSlice, bytes_ahead: usize, deadline: Instant) -> io::Result<FileSlice> {
-    warm(slice).map_err(|error| UnsentRange::attach(slice, error))?;
+fn read(slice: &FileSlice, bytes_ahead: usize, deadline: Instant) -> io::Result<ColdRead> {
+    let verified = if slice.is_unchecked() { verify(slice).map(Some) } else { warm(slice).map(|()| None) };
+    let verified = verified.map_err(|error| UnsentRange::attach(slice, error))?;
 
-    let mut len = slice.len;
+    let mut len = verified.map_or(slice.len, |verified| verified.len);
     let max_len = slice.len + bytes_ahead;
     while len < max_len && Instant::now() < deadline {
         let next = FileSlice { position: slice.position + len as u64, len: CHUNK.min(max_len - len), ..slice.clone() };
@@ -111,7 +122,15 @@ fn read(slice: &FileSlice, bytes_ahead: usize, deadline: Instant) -> io::Result<
             break;
         }
     }
-    Ok(FileSlice { len, ..slice.clone() })
+    Ok(ColdRead { range: FileSlice { len, ..slice.clone() }, verified })
+}
+
+fn verify(slice: &FileSlice) -> io::Result<Verified> {
+    // The partition logs the full path when the range is reported to it.
+    slice.verify(Path::new("")).map_err(|error| match error {
+        LogError::Io { source, .. } => source,
+        error => io::Error::new(io::ErrorKind::InvalidData, error),
+    })
 }
 
 fn warm(slice: &FileSlice) -> io::Result<()> {
@@ -157,7 +176,7 @@ mod tests {
             })
             .collect();
         for reader in readers {
-            assert_eq!(reader.await.unwrap().unwrap().len, 300_000);
+            assert_eq!(reader.await.unwrap().unwrap().range.len, 300_000);
         }
         assert!(cold.disks.read().values().all(|disk| disk.workers.waiting() == 0));
     }
@@ -170,7 +189,7 @@ mod tests {
         let hung = cold.disk(hung_device);
         let _all_slots = hung.slots.acquire_many(QUEUE_SLOTS as u32).await.unwrap();
 
-        assert_eq!(cold.warm(slice(&file, 0, 100), 0).await.unwrap().len, 100);
+        assert_eq!(cold.warm(slice(&file, 0, 100), 0).await.unwrap().range.len, 100);
         assert_eq!(cold.disks.read().len(), 2);
     }
 
@@ -182,13 +201,13 @@ mod tests {
     #[test]
     fn reads_ahead_until_the_deadline() {
         let missing = slice(&file_of(3 * CHUNK), 5, 100);
-        assert_eq!(read(&missing, CHUNK + 7, Instant::now() + NEVER).unwrap().len, 100 + CHUNK + 7);
-        assert_eq!(read(&missing, CHUNK + 7, Instant::now()).unwrap().len, 100);
+        assert_eq!(read(&missing, CHUNK + 7, Instant::now() + NEVER).unwrap().range.len, 100 + CHUNK + 7);
+        assert_eq!(read(&missing, CHUNK + 7, Instant::now()).unwrap().range.len, 100);
     }
 
     #[test]
     fn stops_reading_ahead_at_the_end_of_the_file_without_an_error() {
         let missing = slice(&file_of(200), 0, 100);
-        assert_eq!(read(&missing, 7 * CHUNK, Instant::now() + NEVER).unwrap().len, 100 + CHUNK);
+        assert_eq!(read(&missing, 7 * CHUNK, Instant::now() + NEVER).unwrap().range.len, 100 + CHUNK);
     }
 }

@@ -14,6 +14,7 @@ use crate::api::on_behalf::{chunk_bytes, dispatch_and_wait};
 use crate::api::pipeline::Session;
 use crate::runtime::broker::Broker;
 use crate::runtime::cluster::controller_link::enclose;
+use crate::runtime::partitions::replicas::Replicas;
 use logbus_client::{ClientConfig, ClientError, Connection};
 use logbus_model::Principal;
 
@@ -34,14 +35,14 @@ pub struct ClientIdentity {
 /// Opens a stream to the broker. Responses list the broker endpoints of `listener`. The session ends when the stream is
 /// dropped.
 pub fn connect(broker: &Arc<Broker>, listener: &Arc<str>) -> DuplexStream {
-    spawn_session(Session::in_process(Arc::clone(broker), Arc::clone(listener)))
+    spawn_session(broker, Session::in_process(Arc::clone(broker), Arc::clone(listener)))
 }
 
 /// Opens a stream to the broker on behalf of `caller`, whose ACLs apply.
 pub fn connect_for(broker: &Arc<Broker>, listener: &Arc<str>, caller: &ClientIdentity) -> DuplexStream {
     let listener = Arc::clone(listener);
     let principal = caller.principal.clone();
-    spawn_session(Session::authenticated(Arc::clone(broker), listener, caller.peer, principal))
+    spawn_session(broker, Session::authenticated(Arc::clone(broker), listener, caller.peer, principal))
 }
 
 /// Opens a stream to another broker, which serves the requests as if `caller` had authenticated with it.
@@ -65,9 +66,10 @@ pub async fn connect_remote_for(
     Ok(client)
 }
 
-fn spawn_session(session: Session) -> DuplexStream {
+fn spawn_session(broker: &Broker, session: Session) -> DuplexStream {
     let (client, server) = tokio::io::duplex(BUFFER);
-    logbus_tasks::spawn(async move { log_close(serve(session, server).await) });
+    let replicas = Arc::clone(&broker.replicas);
+    logbus_tasks::spawn(async move { log_close(serve(session, &replicas, server).await) });
     client
 }
 
@@ -87,14 +89,14 @@ async fn read_frame(stream: &mut DuplexStream) -> io::Result<Bytes> {
 }
 
 /// Serves requests one at a time. Callers open a separate stream for requests that may block.
-async fn serve(mut session: Session, mut stream: DuplexStream) -> io::Result<()> {
+async fn serve(mut session: Session, replicas: &Arc<Replicas>, mut stream: DuplexStream) -> io::Result<()> {
     loop {
         let frame = read_frame(&mut stream).await?;
         let (reply, pause) = dispatch_and_wait(&mut session, frame).await;
         match reply {
             Reply::Send(response) | Reply::Exempt(response) | Reply::Held(Some(response), _) => {
                 for chunk in response.chunks {
-                    stream.write_all(&chunk_bytes(chunk).await?).await?;
+                    stream.write_all(&chunk_bytes(chunk, replicas).await?).await?;
                 }
             }
             Reply::Nothing | Reply::Held(None, _) => {}

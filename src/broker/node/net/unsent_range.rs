@@ -28,9 +28,14 @@ impl UnsentRange {
         }
     }
 
-    /// Takes the log directory offline if the segment is at fault. This may block on the disk.
+    /// Starts the repair of a corrupt segment, or takes the log directory of an unreadable one offline. This may block on
+    /// the disk.
     pub(super) fn report(self, replicas: &Replicas) {
         let UnsentRange { range, cause } = self;
+        if range.is_unchecked() && Errno::from_io_error(&cause) != Some(Errno::IO) {
+            return replicas.report_invalid_range(&range);
+        }
+
         // Any other error of `sendfile` may come from the socket, and so from the client.
         let confirmed = match Errno::from_io_error(&cause) {
             Some(Errno::IO) => Err(cause),

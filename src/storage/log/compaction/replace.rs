@@ -127,8 +127,6 @@ impl Log {
         self.entries.add();
         let mut segment = Segment::new(Arc::clone(&self.dir), sources[0].base, rewritten.size, now);
         segment.has_aborted = rewritten.has_aborted;
-        // The cleaner has verified every batch.
-        segment.unchecked = 0..0;
         self.segments.splice(range, [segment]);
         Ok(true)
     }

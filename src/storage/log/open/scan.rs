@@ -57,6 +57,5 @@ pub(super) fn scan_segment(
         (scan.valid_bytes, scan.end) = (entry.end(), entry.last_offset.next());
     };
     report.scanned_bytes += scan.valid_bytes - position;
-    segment.unchecked = 0..position;
     Ok(scan)
 }

@@ -49,6 +49,16 @@ impl Segment {
         Ok(self.find(offset, source)?.map(|entry| entry.position))
     }
 
+    /// Returns the lowest valid base offset of the batch at `position`. It is exact where [`Segment::position_of`] needs
+    /// no header, and so cannot compare the batch with the previous one.
+    pub(crate) fn min_offset_at(&self, position: u64) -> Offset {
+        let Some(active) = &self.active else { return self.base };
+        match active.recent.binary_search_by_key(&position, |batch| u64::from(batch.position)) {
+            Ok(index) => self.base + i64::from(active.recent[index].base),
+            Err(_) => self.base,
+        }
+    }
+
     /// Returns the first entry whose last offset is at or after `offset`.
     pub(crate) fn entry_of(&self, offset: Offset) -> Result<Option<LogEntry>, LogError> {
         self.find(offset, Source::Disk)

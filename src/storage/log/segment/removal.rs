@@ -71,7 +71,6 @@ impl Segment {
         self.written_from = self.written_from.min(position);
         self.reported = self.reported.min(position);
         self.dirty_from = self.dirty_from.min(position);
-        self.unchecked.end = self.unchecked.end.min(position);
         Ok(())
     }
 }

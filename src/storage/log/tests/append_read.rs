@@ -370,26 +370,6 @@ fn an_idle_log_takes_less_than_a_kibibyte() {
 }
 
 #[test]
-fn only_recently_written_data_is_hot() {
-    let dir = tempfile::tempdir().unwrap();
-    let config = LogConfig { segment_bytes: 20 << 20, ..LogConfig::default() };
-    let mut log = open(dir.path(), config.clone());
-    let one = batch(1, 1 << 20);
-    (0..10).for_each(|_| assert!(append(&mut log, &one).bytes > 0));
-    log.close_clean(NOW).unwrap();
-    drop(log);
-    let (mut log, _) = reopen(dir.path(), config, CLEAN);
-    let hot = |log: &Log, offset: i64| log.read(Offset(offset), 1, log.end_offset(), true).unwrap().unwrap().hot;
-    assert!(!hot(&log, 0) && !hot(&log, 9));
-    append(&mut log, &one);
-    assert!(!hot(&log, 9) && hot(&log, 10));
-    (11..70).for_each(|_| assert!(append(&mut log, &one).bytes > 0));
-    assert!(hot(&log, 10), "60 MiB back, three segments ago");
-    (70..80).for_each(|_| assert!(append(&mut log, &one).bytes > 0));
-    assert!(!hot(&log, 10) && hot(&log, 30));
-}
-
-#[test]
 fn a_resident_range_is_read_without_blocking() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());

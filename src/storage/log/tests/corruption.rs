@@ -57,26 +57,49 @@ fn a_torn_write_is_truncated_even_if_a_later_page_reached_the_disk() {
 }
 
 #[test]
-fn existing_data_is_verified_once_and_new_data_never() {
+fn every_read_is_verified_unless_its_records_were_just_appended() {
     let dir = tempfile::tempdir().unwrap();
-    let one = write_log(dir.path(), 9);
-    let (mut log, _) = reopen(dir.path(), LogConfig::default(), CLEAN);
+    write_log(dir.path(), 9);
+    let (mut log, _) = reopen(dir.path(), LogConfig::default(), UNCLEAN);
     append(&mut log, &batch(1, 600));
-    let read = |log: &Log, offset: i64, batches: usize| {
-        log.read(Offset(offset), batches * one, log.end_offset(), true).unwrap().unwrap()
+    let read = |offset: i64, now: TimestampMs| {
+        log.read_from(Source::Disk, Offset(offset), 1 << 20, log.end_offset(), true, now).unwrap().unwrap()
     };
-    assert!(!read(&log, 9, 1).is_unchecked(), "written by this process");
-    for (offset, batches) in [(0, 3), (8, 1), (3, 2)] {
-        let slice = read(&log, offset, batches);
-        assert!(slice.is_unchecked(), "{offset}");
-        assert_eq!(slice.check(dir.path()).unwrap(), slice.len);
-        log.mark_verified(&slice);
-        assert!(!read(&log, offset, batches).is_unchecked(), "{offset}");
+
+    assert!(read(9, NOW).hot && !read(9, NOW).is_unchecked());
+    for slice in [read(8, NOW), read(8, NOW), read(9, NOW + 2_000)] {
+        assert!(!slice.hot && slice.is_unchecked());
+        assert_eq!(slice.verify(dir.path()).unwrap().len, slice.len);
     }
-    assert!(read(&log, 6, 1).is_unchecked(), "5 to 7 are left");
-    drop(log);
-    let (log, _) = reopen(dir.path(), LogConfig::default(), UNCLEAN);
-    assert!(!read(&log, 0, 9).is_unchecked(), "scanned");
+}
+
+#[test]
+fn a_range_is_verified_in_steps_of_whole_batches() {
+    let dir = tempfile::tempdir().unwrap();
+    let one = write_log(dir.path(), 5);
+    let (log, _) = reopen(dir.path(), LogConfig::default(), CLEAN);
+    let all = log.read(Offset(0), 1 << 20, log.end_offset(), true).unwrap().unwrap();
+    // Only the previous step shows that this base offset is too low.
+    edit_segment(dir.path(), |bytes| bytes[2 * one + 7] = 1);
+
+    let (first, rest) = all.split(all.first(one + 1).verify(dir.path()).unwrap());
+    assert_eq!((batches_of(&first), first.is_unchecked()), (vec![0, 1], false));
+    let rest = rest.unwrap();
+    assert_eq!(rest.verify_cached(), None);
+    let error = rest.verify(dir.path()).unwrap_err().to_string();
+    assert!(error.contains(&format!("invalid batch at position {}", 2 * one)), "{error}");
+}
+
+#[test]
+fn detects_a_lowered_base_offset_in_the_last_batch_of_an_open_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), LogConfig::default());
+    let ten = batch(10, 10);
+    (0..2).for_each(|_| assert!(append(&mut log, &ten).bytes > 0));
+    edit_segment(dir.path(), |bytes| bytes[ten.len() + 7] = 8);
+
+    let slice = log.read(Offset(10), 1 << 20, log.end_offset(), true).unwrap().unwrap();
+    assert!(slice.verify(dir.path()).is_err());
 }
 
 #[test]
@@ -95,7 +118,7 @@ fn detects_a_bad_crc_or_offset_and_serves_the_other_batches() {
         let (log, _) = reopen(dir.path(), LogConfig { index_interval_bytes: 1, ..LogConfig::default() }, CLEAN);
         let refused: Vec<i64> = (0..9)
             .filter(|offset| match log.read(Offset(*offset), 1, log.end_offset(), true) {
-                Ok(Some(slice)) => slice.check(dir.path()).is_err(),
+                Ok(Some(slice)) => slice.verify(dir.path()).is_err(),
                 Ok(None) => panic!("{name}: nothing at {offset}"),
                 Err(ReadError::Log(LogError::Corrupt { .. })) => true,
                 Err(error) => panic!("{name}: {error}"),

@@ -13,7 +13,7 @@ fn sealed(dir: &Path) -> Log {
 }
 
 fn three_from(log: &Log, source: Source, offset: i64) -> Result<Vec<i64>, ReadError> {
-    let slice = log.read_from(source, Offset(offset), 3 * batch(1, 500).len(), log.end_offset(), true)?;
+    let slice = log.read_from(source, Offset(offset), 3 * batch(1, 500).len(), log.end_offset(), true, NOW)?;
     Ok(batches_of(&slice.unwrap()))
 }
 

@@ -76,10 +76,10 @@ fn consume(log: &Log, dir: &Path, start: Offset, max_bytes: usize) -> BTreeSet<(
     let (end, mut next, mut seen) =
         (log.last_stable_offset(log.end_offset()), start.max(log.start_offset()), BTreeSet::new());
     while let Ok(Some(slice)) = log.read(next, max_bytes, end, true)
-        && let Ok(valid) = slice.check(dir)
+        && let Ok(valid) = slice.verify(dir)
         && let Ok(mut aborted) = log.aborted_transactions(next, slice.upper_bound)
     {
-        let (mut bytes, mut aborting, before) = (vec![0; valid], BTreeSet::new(), next);
+        let (mut bytes, mut aborting, before) = (vec![0; valid.len], BTreeSet::new(), next);
         slice.file.read_exact_at(&mut bytes, slice.position).unwrap();
         for frame in frames(&bytes) {
             let Ok(batch) = Batch::parse(&bytes[frame]) else { return seen };

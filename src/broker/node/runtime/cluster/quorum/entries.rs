@@ -138,6 +138,9 @@ pub(super) fn to_batches(
 /// Decodes the entries of one batch, starting at offset `from`. Control records that the Raft engine does not use
 /// become blank entries.
 pub(super) fn from_batch(header: &BatchHeader, raw: &[u8], from: Offset, out: &mut Vec<Entry>) -> Result<(), String> {
+    // The batch may have changed on disk since it was written.
+    validate_crc(raw).map_err(|e| e.to_string())?;
+
     let mut scratch = Vec::new();
     let records = RecordsIter::of(header, raw, &mut scratch, MAX_DECOMPRESSED).map_err(|e| e.to_string())?;
     for record in records {

@@ -1,5 +1,5 @@
 //! Finds a share partition's next records in the log, and acquires them. The log is read without the share partition's
-//! lock, and only the batch headers are copied.
+//! lock, and only the batch headers are kept.
 
 use std::io;
 use std::ops::Range;
@@ -54,7 +54,7 @@ pub(super) struct Seen {
 }
 
 /// A part of the log that starts with an available offset.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Candidates {
     offsets: Range<i64>,
     slice: Batches,
@@ -152,7 +152,26 @@ impl LiveSharePartition {
         is_first: bool,
         config: &DeliveryConfig,
     ) -> Result<Delivered, ShareError> {
-        let (batches, ends) = scan(candidates).map_err(|error| {
+        let mut scanned = scan(candidates);
+        let mut slice = candidates.slice.clone();
+
+        // The headers decide what is delivered and what is skipped, so their batches are verified first. The rest of a
+        // large range is left to the fetch that needs it.
+        if let Batches::File(file) = &candidates.slice
+            && file.is_unchecked()
+        {
+            let scanned_len = scanned.as_ref().ok().and_then(|(_, ends)| ends.last().copied());
+            let needed = file.first(scanned_len.unwrap_or(file.len));
+            let Some(valid) = self.partition.verify_range(&needed)? else { return Ok(Delivered::default()) };
+
+            let is_complete = Some(valid.len) == scanned_len;
+            slice = Batches::File(valid);
+            if !is_complete {
+                scanned = scan(&Candidates { slice: slice.clone(), ..candidates.clone() });
+            }
+        }
+
+        let (batches, ends) = scanned.map_err(|error| {
             error!(partition = %self.partition.name(), %error, "cannot read the log for a share group");
             let is_corrupt = error.kind() == io::ErrorKind::InvalidData;
             if is_corrupt { ErrorCode::CorruptMessage } else { ErrorCode::KafkaStorageError }
@@ -171,7 +190,7 @@ impl LiveSharePartition {
         let redelivered = acquired.iter().filter(|acquired| acquired.delivery_count > 1);
         inner.redelivered += redelivered.map(record_count).sum::<i64>().unsigned_abs();
         drop(inner);
-        let delivered = Delivered { batches: slices_of(&acquired, &batches, &ends, &candidates.slice), acquired };
+        let delivered = Delivered { batches: slices_of(&acquired, &batches, &ends, &slice), acquired };
         if !delivered.batches.is_empty() {
             self.partition.count_read(delivered.bytes());
         }

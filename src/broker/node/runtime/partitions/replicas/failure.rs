@@ -9,10 +9,19 @@ use tracing::warn;
 use super::Replicas;
 use crate::runtime::partitions::partition::Partition;
 use crate::runtime::storage::log_dirs::LogDir;
-use logbus_log::LogError;
+use logbus_log::{FileSlice, LogError};
 use logbus_model::Uuid;
 
 impl Replicas {
+    /// Handles a range that failed its verification while it was sent. Its partition verifies it again, to rule out a
+    /// truncation and to start the repair. This may block on the disk.
+    pub(crate) fn report_invalid_range(&self, range: &FileSlice) {
+        if let Some(partition) = self.all().into_iter().find(|partition| partition.has_file_of(range)) {
+            // The client gets the error code when it fetches again.
+            let _ = partition.verify_range(range);
+        }
+    }
+
     /// Returns the ids of the directories that have failed since startup. Heartbeats report them to the controller,
     /// which then moves leadership to other replicas (KIP-858).
     pub(crate) fn failed_dirs(&self) -> Vec<Uuid> {
