@@ -8,7 +8,6 @@
 
 mod command;
 mod config;
-mod durability;
 mod shard;
 mod transaction;
 
@@ -19,6 +18,5 @@ mod specs;
 
 pub use command::{AddPartitions, Command, End, Init, Producer, TxnResponse, Verify};
 pub use config::TransactionConfig;
-pub use durability::{SyncedProducers, SyncedTopics};
 pub use shard::{Record, Shard};
 pub use transaction::{Ending, Level, Partition, Status, Transaction};

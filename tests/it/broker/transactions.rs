@@ -17,7 +17,7 @@ use serde_json::Value;
 use super::clients::java_program;
 use crate::support::apache_kafka::class_path;
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
-use crate::support::http::log_syncs;
+use crate::support::http::metric_value;
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::TestClient;
 
@@ -126,68 +126,29 @@ fn end(client: &TestClient, id: &str, producer: &InitProducerIdResponse, committ
 }
 
 #[test]
-fn the_coordinator_syncs_only_the_transactions_that_touch_a_synced_topic() {
-    for (synced, unsynced, expected) in [("t", "other", 1), ("other", "t", 0)] {
-        let broker = Broker::with(&["log.initial.task.delay.ms=3600000"]);
-        let client = TestClient::connect(&broker.bootstrap());
-        client.create(synced, 1, &["flush.messages=1"]);
-        client.create(unsynced, 1, &[]);
-        let producer = init_producer(&client, "id", 60_000);
-        assert_eq!(join(&client, "id", &producer), ErrorCode::None);
-        commit_and_wait(&client, "id", &producer);
+fn the_state_and_offsets_of_a_transaction_are_synced_although_its_topic_is_not() {
+    let broker = Broker::with(&[
+        "log.initial.task.delay.ms=3600000",
+        "offsets.topic.num.partitions=1",
+        "transaction.state.log.num.partitions=1",
+    ]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &["flush.messages=9223372036854775807"]);
+    let synced = |topic: &str| metric_value(&broker, &format!("logbus_log_recoverypoint{{topic=\"{topic}\","));
 
-        let before = log_syncs(&broker);
-        assert_eq!(join(&client, "id", &producer), ErrorCode::None);
-        assert_eq!(log_syncs(&broker) - before, expected, "{synced} is synced");
-    }
-}
+    let producer = init_producer(&client, "id", 60_000);
+    let initialized = synced("__transaction_state");
+    assert_eq!(join(&client, "id", &producer), ErrorCode::None);
+    assert_eq!(synced("__transaction_state"), initialized + 1.0);
 
-#[test]
-fn offsets_are_synced_only_if_their_transaction_writes_to_a_synced_topic() {
-    for (synced, unsynced) in [("t", "other"), ("other", "t")] {
-        let broker = Broker::with(&["log.initial.task.delay.ms=3600000", "offsets.topic.num.partitions=1"]);
-        let client = TestClient::connect(&broker.bootstrap());
-        client.create(synced, 1, &["flush.messages=1"]);
-        client.create(unsynced, 1, &[]);
-        let producer = init_producer(&client, "id", 60_000);
-        assert_eq!(join(&client, "id", &producer), ErrorCode::None);
-        commit_and_wait(&client, "id", &producer);
-        assert_eq!(join(&client, "id", &producer), ErrorCode::None);
+    assert_eq!(write(&client, "id", &producer, 0), ErrorCode::None);
+    commit_offset_in(&client, "id", &producer);
+    let offsets = synced("__consumer_offsets");
+    assert!(offsets > 0.0);
 
-        // AddOffsetsToTxn changes the transaction's state, and TxnOffsetCommit writes the offsets.
-        let before = log_syncs(&broker);
-        commit_offset_in(&client, "id", &producer);
-        assert_eq!(log_syncs(&broker) - before, if synced == "t" { 2 } else { 0 }, "{synced} is synced");
-
-        let before = log_syncs(&broker);
-        commit_and_wait(&client, "id", &producer);
-
-        // The decision, the markers in both partitions, and the completion.
-        assert_eq!(log_syncs(&broker) - before, if synced == "t" { 4 } else { 0 }, "{synced} is synced");
-    }
-}
-
-#[test]
-fn offsets_that_precede_a_synced_topic_are_synced_at_once_unless_their_producer_has_committed_without_one() {
-    // A change of the transaction's state takes one sync, and its offsets take another.
-    for (has_committed, for_offsets, for_topic) in [(false, 2, 1), (true, 0, 2)] {
-        let broker = Broker::with(&["log.initial.task.delay.ms=3600000", "offsets.topic.num.partitions=1"]);
-        let client = TestClient::connect(&broker.bootstrap());
-        client.create("t", 1, &["flush.messages=1"]);
-        let producer = init_producer(&client, "id", 60_000);
-        if has_committed {
-            commit_offset_in(&client, "id", &producer);
-            commit_and_wait(&client, "id", &producer);
-        }
-
-        let before = log_syncs(&broker);
-        commit_offset_in(&client, "id", &producer);
-        assert_eq!(log_syncs(&broker) - before, for_offsets, "committed before: {has_committed}");
-
-        let before = log_syncs(&broker);
-        assert_eq!(join(&client, "id", &producer), ErrorCode::None);
-        assert_eq!(log_syncs(&broker) - before, for_topic, "committed before: {has_committed}");
-    }
+    // The state has gained the offsets partition, the decision and the completion, and the offsets their marker.
+    commit_and_wait(&client, "id", &producer);
+    assert_eq!(["__transaction_state", "__consumer_offsets", "t"].map(synced), [initialized + 4.0, offsets + 1.0, 0.0]);
 }
 
 /// Commits the transaction, and waits until its markers are written.

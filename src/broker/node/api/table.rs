@@ -152,7 +152,7 @@ pub const TABLE: &[Api] = apis! {
     }
     write_txn_markers::WriteTxnMarkersRequest on BROKER {
         acls: handler[Alter Cluster, ClusterAction Cluster], quota: Exempt, audit: none, route: local,
-        serve: direct transactions::serve_markers,
+        serve: later transactions::markers,
     }
     txn_offset_commit::TxnOffsetCommitRequest on BROKER {
         acls: handler[Write TransactionalId, Read Group, Read Topic], quota: Time first(0), audit: none, route: local,

@@ -6,7 +6,7 @@ use super::call::Call;
 use super::group_context::TopicLookup as _;
 use crate::runtime::broker::Broker;
 use crate::runtime::coordinators::coordinator::Transaction;
-use crate::runtime::coordinators::transactions::{TransactionalProducer, request_transaction_sync, verify_transaction};
+use crate::runtime::coordinators::transactions::{TransactionalProducer, verify_transaction};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, LeaderEpoch, OFFSETS_TOPIC, Offset, ProducerEpoch, ProducerId};
 use logbus_state::coordinator::write_error;
@@ -95,16 +95,11 @@ pub(crate) async fn commit(
         producer: Producer { id: ProducerId(request.producer_id), epoch: ProducerEpoch(request.producer_epoch) },
         joins: call.version >= IMPLICIT_ADD_VERSION,
     };
-    let mut codes = match verify_offsets_partition(&broker, call.version, caller, &commit.group).await {
+    let codes = match verify_offsets_partition(&broker, call.version, caller, &commit.group).await {
         Ok(transaction) => broker.groups.commit_in(transaction, commit).await,
         // Clients look for a new coordinator only after a coordinator error, not after one of its partition.
         Err(code) => vec![write_error(code); slots.len()],
     };
-
-    if codes.contains(&ErrorCode::None) && !request_transaction_sync(&broker, &request.transactional_id).await {
-        // The client commits the same offsets again.
-        codes.fill(ErrorCode::CoordinatorLoadInProgress);
-    }
 
     for ((topic, partition), code) in slots.into_iter().zip(codes) {
         let code = match code {

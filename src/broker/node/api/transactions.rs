@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use super::call::{Call, Dispatched, Service, later};
+use super::call::Call;
 use crate::runtime::broker::Broker;
-use crate::runtime::coordinators::transactions::{sync_for_peer, sync_if_ongoing, sync_replicas, write_markers};
+use crate::runtime::coordinators::transactions::write_markers;
 use crate::runtime::security::access::Permissions;
 use logbus_java_regex::Re2Regex;
 use logbus_model::acl::{Operation, ResourceType};
@@ -16,7 +16,6 @@ use logbus_model::{ErrorCode, OFFSETS_TOPIC, PartitionId, ProducerEpoch, Produce
 use logbus_state::transactions::{
     AddPartitions, End, Ending, Init, Level, Partition, Producer, Status, Transaction, Verify,
 };
-use logbus_wire::codec::Reader;
 use logbus_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use logbus_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
@@ -28,7 +27,6 @@ use logbus_wire::messages::describe_transactions::{
 use logbus_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use logbus_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use logbus_wire::messages::list_transactions::{self, ListTransactionsRequest, ListTransactionsResponse};
-use logbus_wire::messages::sync_partitions::MarkersWithSyncRequest;
 use logbus_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
     WriteTxnMarkersRequest, WriteTxnMarkersResponse,
@@ -167,7 +165,7 @@ async fn add_to(
     } else {
         let count = partitions.len();
         let level = Level(if version >= BATCHED { 2 } else { 0 });
-        vec![add_and_sync(broker, AddPartitions { id, producer, partitions, level }).await; count]
+        vec![broker.transactions.add_partitions(AddPartitions { id, producer, partitions, level }).await; count]
     };
     let mut codes = codes.into_iter();
     let topic = |topic: AddPartitionsToTxnTopic| {
@@ -180,19 +178,6 @@ async fn add_to(
     };
     let topic_results = topics.into_iter().map(topic).collect();
     AddPartitionsToTxnResult { transactional_id, topic_results }
-}
-
-/// Adds partitions to a transaction. If one is of a synced topic, the offsets that it already has become durable too.
-async fn add_and_sync(broker: &Arc<Broker>, add: AddPartitions) -> ErrorCode {
-    let id = Arc::clone(&add.id);
-    let synced_topics = broker.replicas.synced_topics();
-    let adds_synced_topic = add.partitions.iter().any(|(topic, _)| synced_topics.contains(topic));
-
-    let code = broker.transactions.add_partitions(add).await;
-    if code != ErrorCode::None || !adds_synced_topic {
-        return code;
-    }
-    sync_if_ongoing(broker, &id).await.err().unwrap_or(ErrorCode::None)
 }
 
 /// Handles AddOffsetsToTxn, which adds a group's offsets partition to the transaction.
@@ -230,12 +215,6 @@ pub(crate) async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest)
         return EndTxnResponse { error_code: code.code(), ..Default::default() };
     }
 
-    if request.committed
-        && let Err(code) = sync_if_ongoing(&broker, &request.transactional_id).await
-    {
-        return EndTxnResponse { error_code: code.code(), ..Default::default() };
-    }
-
     let end = End {
         id: request.transactional_id.into(),
         producer: producer(request.producer_id, request.producer_epoch),
@@ -259,27 +238,18 @@ pub(crate) async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest)
     }
 }
 
-/// Handles WriteTxnMarkers, including a coordinator's request to sync partitions.
-pub(crate) fn serve_markers(service: &mut Service, call: Call, input: Reader) -> Dispatched {
-    later(service, call, input, markers)
-}
-
-async fn markers(broker: Arc<Broker>, call: Call, request: MarkersWithSyncRequest) -> WriteTxnMarkersResponse {
-    let MarkersWithSyncRequest { markers, topics_to_sync, transaction_to_sync } = request;
-
+/// Handles WriteTxnMarkers.
+pub(crate) async fn markers(
+    broker: Arc<Broker>,
+    call: Call,
+    request: WriteTxnMarkersRequest,
+) -> WriteTxnMarkersResponse {
     let permissions = broker.permissions(&call.origin);
     if !permissions.allow_cluster(Operation::Alter) && !permissions.grant_cluster(Operation::ClusterAction) {
-        return markers_denied(markers);
+        return markers_denied(request.markers);
     }
 
-    let mut response = write_markers(&broker, WriteTxnMarkersRequest { markers }).await;
-    if !topics_to_sync.is_empty() {
-        response.markers.push(sync_replicas(&broker, topics_to_sync).await);
-    }
-    if let Some(transactional_id) = transaction_to_sync {
-        response.markers.push(sync_for_peer(&broker, &transactional_id).await);
-    }
-    response
+    write_markers(&broker, request).await
 }
 
 fn markers_denied(markers: Vec<WritableTxnMarker>) -> WriteTxnMarkersResponse {

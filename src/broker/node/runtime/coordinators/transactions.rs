@@ -9,18 +9,14 @@
 //! The response to EndTxn is sent once the decision is committed. Then `runtime/transactions/completion` writes a
 //! marker to each partition, retrying for as long as it takes and across coordinator changes. Transactional offsets
 //! wait for the marker in the group's state machine (`state/groups/open_transactions`).
-//!
-//! If a transaction touches a topic with `flush.messages=1`, `runtime/transactions/syncs` makes all of it durable.
 
 mod codec;
 mod completion;
 mod coordinator;
 mod markers;
-mod syncs;
 mod verification;
 
 pub(crate) use completion::end_decided;
 pub use coordinator::TransactionCoordinator;
 pub(crate) use markers::write_markers;
-pub(crate) use syncs::{request_transaction_sync, sync_for_peer, sync_if_ongoing, sync_replicas};
 pub(crate) use verification::{TransactionalProducer, verify_transaction};

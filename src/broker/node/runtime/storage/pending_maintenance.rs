@@ -10,7 +10,6 @@ use parking_lot::{Condvar, Mutex};
 
 use logbus_log::{Log, LogError, RecoverySpec};
 use logbus_model::{Offset, PartitionId, TopicPartition, Uuid};
-use logbus_state::transactions::{SyncedProducers, SyncedTopics};
 
 /// A partition's topic id and index.
 pub(crate) type PartitionKey = (Uuid, PartitionId);
@@ -49,12 +48,6 @@ pub(in crate::runtime) trait LogDirOwner: Debug + Send + Sync {
 
     /// Returns the offset up to which a partition's log in `dir` was compacted.
     fn cleaner_checkpoint(&self, dir: &Path, name: &TopicPartition) -> Offset;
-
-    /// Returns the topics with `flush.messages=1`, also those without a replica here.
-    fn synced_topics(&self) -> Arc<SyncedTopics>;
-
-    /// Returns what this broker's replicas of `__transaction_state` have shown about their producers.
-    fn synced_producers(&self) -> &Mutex<SyncedProducers>;
 
     /// Takes `dir` offline. The caller may hold a partition's lock.
     fn disk_failed(&self, dir: &Path, cause: &LogError);

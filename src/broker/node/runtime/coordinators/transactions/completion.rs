@@ -2,19 +2,21 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem;
+use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::markers::{topics_of, write_markers};
-use super::syncs::{sync_state, sync_transaction};
+use super::markers::write_markers;
 use crate::runtime::broker::Broker;
 use crate::runtime::coordinators::coordinator::LiveShard;
-use logbus_model::{BrokerId, CollectRows as _, ErrorCode, Uuid};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, Offset, PartitionId, TRANSACTIONS_TOPIC, Uuid};
 use logbus_state::transactions::{Command, Ending, Partition, Producer, Shard, Transaction, TxnResponse};
 use logbus_tasks::JoinSet;
-use logbus_wire::messages::write_txn_markers::{WritableTxnMarker, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use logbus_wire::messages::write_txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
 
 #[cfg(test)]
 mod tests;
@@ -36,11 +38,8 @@ trait Leaders: Clone + Send + Sync + 'static {
         request: WriteTxnMarkersRequest,
     ) -> impl Future<Output = Option<WriteTxnMarkersResponse>> + Send;
 
-    /// Makes one attempt to sync the markers that need it, and returns whether it succeeded.
-    fn sync(&self, id: &str, transaction: &Transaction) -> impl Future<Output = bool> + Send;
-
-    /// Makes one attempt to sync the coordinator's own log, and returns whether it succeeded.
-    fn sync_state(&self, id: &str) -> impl Future<Output = bool> + Send;
+    /// Returns the offsets above the high watermark in the coordinator's own log, or `None` if this broker lacks that log.
+    fn uncommitted_offsets(&self, id: &str) -> Option<Range<Offset>>;
 }
 
 impl Leaders for Weak<Broker> {
@@ -62,14 +61,13 @@ impl Leaders for Weak<Broker> {
         broker.peers.send_keyed(leader, partitions, &request).await.ok()
     }
 
-    async fn sync(&self, id: &str, transaction: &Transaction) -> bool {
-        let Some(broker) = self.upgrade() else { return false };
-        sync_transaction(&broker, id, transaction).await
-    }
+    fn uncommitted_offsets(&self, id: &str) -> Option<Range<Offset>> {
+        let broker = self.upgrade()?;
+        let index = broker.transactions.engine().partition_of(id);
+        let partition = broker.replicas.by_name(TRANSACTIONS_TOPIC, index).ok()?;
 
-    async fn sync_state(&self, id: &str) -> bool {
-        let Some(broker) = self.upgrade() else { return false };
-        sync_state(&broker, id).await
+        let inner = partition.inspect();
+        Some(inner.state.high_watermark()..inner.log.end_offset())
     }
 }
 
@@ -85,11 +83,10 @@ async fn run(leaders: impl Leaders, shard: Arc<LiveShard<Shard>>) {
     // A transaction that cannot be completed stays in this map, so that its markers are not written again.
     let mut started: HashMap<Arc<str>, Producer> = HashMap::new();
 
-    // A power cut must not keep a marker and lose the decision, which the previous coordinator may not have synced.
+    // A marker must not outlive its decision, which the previous coordinator may have left unreplicated or unsynced.
     let Ok(inherited) = shard.read(|machine| machine.unmarked().next().map(|(id, _)| Arc::clone(id))) else { return };
     if let Some(id) = inherited {
-        let is_deposed = || shard.read(|_| ()).is_err();
-        retry(|| async { is_deposed() || leaders.sync_state(&id).await }).await;
+        wait_for_commit(&leaders, &shard, &id).await;
     }
 
     loop {
@@ -106,8 +103,6 @@ async fn run(leaders: impl Leaders, shard: Arc<LiveShard<Shard>>) {
             let shard = Arc::clone(&shard);
             tasks.spawn(async move {
                 send_markers(&leaders, &id, &transaction, shard.epoch().get()).await.ok()?;
-                // No coordinator writes the markers again after the completion, so they must be as durable as that.
-                retry(|| leaders.sync(&id, &transaction)).await;
                 complete(&shard, &id, &transaction).await;
                 Some((id, transaction.producer))
             });
@@ -120,6 +115,23 @@ async fn run(leaders: impl Leaders, shard: Arc<LiveShard<Shard>>) {
                 started.remove(&id);
             },
         }
+    }
+}
+
+/// Waits until the high watermark has passed the records that a coordinator has loaded, or it loses leadership.
+async fn wait_for_commit(leaders: &impl Leaders, shard: &LiveShard<Shard>, id: &str) {
+    let mut loaded_end = None;
+    let mut backoff = INITIAL_BACKOFF;
+    while shard.read(|_| ()).is_ok() {
+        // Later writes can keep the log end offset ahead of the high watermark, so only its first value counts.
+        if let Some(uncommitted) = leaders.uncommitted_offsets(id)
+            && uncommitted.start >= *loaded_end.get_or_insert(uncommitted.end)
+        {
+            return;
+        }
+
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(MAX_BACKOFF);
     }
 }
 
@@ -182,15 +194,6 @@ async fn send_markers(
     }
 }
 
-/// Repeats an attempt until it returns true.
-async fn retry<F: Future<Output = bool>>(attempt: impl Fn() -> F) {
-    let mut backoff = INITIAL_BACKOFF;
-    while !attempt().await {
-        sleep(backoff).await;
-        backoff = (backoff * 2).min(MAX_BACKOFF);
-    }
-}
-
 fn log_rejection(transactional_id: &str, (topic, partition): &Partition, error: ErrorCode) {
     tracing::warn!(
         transactional_id,
@@ -246,4 +249,18 @@ fn request(transaction: &Transaction, coordinator_epoch: i32, partitions: &[Part
         transaction_version: i8::try_from(transaction.level.0).unwrap_or(0),
     };
     WriteTxnMarkersRequest { markers: vec![marker] }
+}
+
+/// Groups partitions by topic, as the request lists them.
+fn topics_of(partitions: &[Partition]) -> Vec<WritableTxnMarkerTopic> {
+    let mut topics: BTreeMap<&str, Vec<PartitionId>> = BTreeMap::new();
+    for (topic, partition) in partitions {
+        topics.entry(topic).or_default().push(*partition);
+    }
+
+    let topic = |(name, partition_indexes): (&str, Vec<PartitionId>)| WritableTxnMarkerTopic {
+        name: name.to_owned(),
+        partition_indexes,
+    };
+    topics.into_iter().map(topic).collect()
 }

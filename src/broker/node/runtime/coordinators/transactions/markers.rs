@@ -1,6 +1,5 @@
 //! Writes transaction markers to the partitions that this broker leads (WriteTxnMarkers).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,26 +10,11 @@ use logbus_model::{
     ErrorCode, LeaderEpoch, OFFSETS_TOPIC, Offset, PartitionId, ProducerEpoch, ProducerId, TimestampMs,
 };
 use logbus_state::produce::TransactionTerms;
-use logbus_state::transactions::Partition;
 use logbus_wire::batch::{EndTxnMarker, end_txn_batch};
 use logbus_wire::messages::write_txn_markers::{
-    WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopic,
-    WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+    WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+    WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-
-/// Groups partitions by topic, as the request lists them.
-pub(super) fn topics_of(partitions: &[Partition]) -> Vec<WritableTxnMarkerTopic> {
-    let mut topics: BTreeMap<&str, Vec<PartitionId>> = BTreeMap::new();
-    for (topic, partition) in partitions {
-        topics.entry(topic).or_default().push(*partition);
-    }
-
-    let topic = |(name, partition_indexes): (&str, Vec<PartitionId>)| WritableTxnMarkerTopic {
-        name: name.to_owned(),
-        partition_indexes,
-    };
-    topics.into_iter().map(topic).collect()
-}
 
 /// Writes all markers concurrently, and resolves when each is committed or rejected.
 pub(crate) async fn write_markers(broker: &Arc<Broker>, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {

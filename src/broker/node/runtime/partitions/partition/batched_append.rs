@@ -237,12 +237,11 @@ impl Partition {
         let infos = self.timed(|| Log::append_each_shared(inner, &batches, epoch, now));
         let infos = infos.map_err(|error| self.to_produce_error(inner, error))?;
 
-        let flush_messages = inner.config.log.flush_messages;
         let mut visible_bytes = 0;
         let mut written = Vec::with_capacity(infos.len());
         for (info, (batch, _)) in infos.into_iter().zip(&batches) {
             written.push(info.map(|info| {
-                let must_wait = inner.register_append(&info, batch.bytes.len(), flush_messages);
+                let must_wait = inner.register_append(&info, batch.bytes.len());
                 if !info.duplicate {
                     let traffic = &mut inner.clients.get_or_insert_default().traffic;
                     traffic.record_write(batch.bytes.len(), batch.header.record_count);

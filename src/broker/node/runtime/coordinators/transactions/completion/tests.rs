@@ -1,12 +1,12 @@
 //! Tests of marker writing against scripted partition leaders.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 
 use super::*;
 use crate::runtime::coordinators::coordinator::{Engine, EngineSettings, MemoryLog};
-use logbus_model::{LeaderEpoch, PartitionId, ProducerId};
+use logbus_model::{LeaderEpoch, ProducerId};
 use logbus_state::transactions::{AddPartitions, End, Init, Level, Status, TransactionConfig};
 use logbus_wire::messages::write_txn_markers::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -19,8 +19,10 @@ const ID: &str = "payments";
 struct Scripted {
     script: fn(PartitionId, usize) -> Option<ErrorCode>,
     attempts: Arc<Mutex<[usize; 2]>>,
-    /// How many of the next syncs of the coordinator's log fail.
-    failing_syncs: Arc<AtomicUsize>,
+    /// The high watermark of the coordinator's log.
+    high_watermark: Arc<AtomicI64>,
+    /// The end offset of that log, which grows whenever it is read.
+    log_end: Arc<AtomicI64>,
 }
 
 impl Leaders for Scripted {
@@ -46,12 +48,9 @@ impl Leaders for Scripted {
         Some(WriteTxnMarkersResponse { markers: vec![WritableTxnMarkerResult { producer_id: 7, topics }] })
     }
 
-    async fn sync(&self, _: &str, _: &Transaction) -> bool {
-        true
-    }
-
-    async fn sync_state(&self, _: &str) -> bool {
-        self.failing_syncs.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err()
+    fn uncommitted_offsets(&self, _: &str) -> Option<Range<Offset>> {
+        let end = self.log_end.fetch_add(1, Ordering::Relaxed);
+        Some(Offset(self.high_watermark.load(Ordering::Relaxed))..Offset(end))
     }
 }
 
@@ -81,7 +80,8 @@ impl Committing {
         shard.submit(Command::AddPartitions(add)).await.unwrap();
         let end = End { id: ID.into(), producer, ending: Ending::Commit, level, unused: None };
         shard.submit(Command::End(end)).await.unwrap();
-        let leaders = Scripted { script, attempts: Arc::default(), failing_syncs: Arc::default() };
+        let leaders =
+            Scripted { script, attempts: Arc::default(), high_watermark: Arc::default(), log_end: Arc::default() };
         // The runtime has one thread, so this starts when the test next waits.
         logbus_tasks::spawn(run(leaders.clone(), Arc::clone(&shard)));
         Committing { log, shard, leaders }
@@ -111,15 +111,15 @@ fn third_attempt(attempt: usize) -> Option<ErrorCode> {
 }
 
 #[tokio::test]
-async fn a_new_coordinator_writes_no_marker_until_the_decision_is_synced() {
+async fn a_new_coordinator_writes_no_marker_until_the_records_that_it_loaded_are_committed() {
     let t = Committing::new(|_, _| Some(ErrorCode::None)).await;
-    let failing_syncs = &t.leaders.failing_syncs;
-    failing_syncs.store(usize::MAX, Ordering::Relaxed);
+    t.leaders.high_watermark.store(2, Ordering::Relaxed);
+    t.leaders.log_end.store(3, Ordering::Relaxed);
 
-    until(|| failing_syncs.load(Ordering::Relaxed) <= usize::MAX - 3).await;
+    until(|| t.leaders.log_end.load(Ordering::Relaxed) >= 6).await;
     assert_eq!(t.attempts(), [0, 0]);
 
-    failing_syncs.store(0, Ordering::Relaxed);
+    t.leaders.high_watermark.store(3, Ordering::Relaxed);
     until(|| t.status() == Status::CompleteCommit).await;
     assert_eq!(t.attempts(), [1, 1]);
 }
