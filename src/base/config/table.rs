@@ -177,7 +177,9 @@ mod tests {
             let setting = find(*scope_value, name).unwrap_or_else(|| panic!("no row for {scope} {name}"));
             assert_eq!(setting.kind.name(), kind, "{name}");
             let ours = if setting.required { "<REQUIRED>" } else { setting.default.unwrap_or("(none)") };
-            assert_eq!(ours, default, "{name}");
+            // Unlike Kafka, logbus syncs every record.
+            let is_sync_config = matches!(name, "log.flush.interval.messages" | "flush.messages");
+            assert_eq!(ours, if is_sync_config { "1" } else { default }, "{name}");
             let ours = match setting.importance {
                 Importance::High => "HIGH",
                 Importance::Medium => "MEDIUM",

@@ -74,7 +74,7 @@ fn create(broker: &Broker, topic: &str) {
 
 #[test]
 fn requests_over_the_in_flight_limit_all_get_responses_in_order() {
-    let broker = Broker::with(&["log.flush.interval.messages=1"]);
+    let broker = Broker::start();
     create(&broker, "t");
     let mut stream = connect(&broker);
     // Every response waits for an fsync, so the broker reaches its in-flight limit. Nothing is sent after these

@@ -6,7 +6,7 @@ use logbus_client::{
     ClientConfig, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartAt, Topics,
 };
 
-use crate::support::harness::{Broker, logbus, test_timeout, wait_until};
+use crate::support::harness::{Broker, UNSYNCED, logbus, test_timeout, wait_until};
 
 fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
@@ -172,7 +172,7 @@ fn checkpointed(broker: &Broker, file: &str, topic: &str) -> Vec<i64> {
 
 #[test]
 fn a_clean_shutdown_syncs_hundreds_of_logs() {
-    let mut broker = Broker::start();
+    let mut broker = Broker::with(&[UNSYNCED]);
     run(&broker, &["topics", "create", "wide", "-p", "250"]);
     runtime().block_on(async {
         let mut producer = Producer::new(cluster(&broker), ProducerConfig::default());

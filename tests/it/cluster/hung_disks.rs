@@ -20,7 +20,7 @@ use logbus_wire::messages::elect_leaders::ElectLeadersRequest;
 use logbus_wire::messages::metadata::MetadataRequest;
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
-use crate::support::harness::{Broker, test_timeout, wait_until};
+use crate::support::harness::{Broker, UNSYNCED, test_timeout, wait_until};
 use crate::support::http::metric_value;
 use crate::support::node::{Node, NodeBuilder};
 use crate::support::node_cluster::NodeCluster;
@@ -200,9 +200,10 @@ fn a_follower_syncs_the_partitions_of_a_response_at_once_and_before_it_acknowled
         assert!(Command::new("kill").args([name, &follower.pid().to_string()]).status().unwrap().success())
     };
     let synced = ["a", "b"];
-    create_and_write(&cluster, "plain");
+    cluster.tool("topics create plain --assignment 0:1 -c flush.messages=9223372036854775807");
+    cluster.produce(0, "plain", b"first");
     for topic in synced {
-        cluster.tool(&format!("topics create {topic} --assignment 0:1 -c flush.messages=1"));
+        cluster.tool(&format!("topics create {topic} --assignment 0:1"));
         cluster.produce(0, topic, b"first");
     }
 
@@ -228,7 +229,7 @@ fn a_follower_syncs_the_partitions_of_a_response_at_once_and_before_it_acknowled
 #[test]
 fn a_new_follower_syncs_its_records_before_it_acknowledges_them() {
     let no_periodic_sync = "log.initial.task.delay.ms=600000\nlog.flush.offset.checkpoint.interval.ms=600000";
-    let cluster = NodeCluster::start(2, &format!("{NO_TIMEOUTS}\n{no_periodic_sync}"));
+    let cluster = NodeCluster::start(2, &format!("{NO_TIMEOUTS}\n{UNSYNCED}\n{no_periodic_sync}"));
     let former_leader = &cluster.nodes[0];
 
     // This leaves a record that is not synced, as a leader change between an append and its sync does.
@@ -251,7 +252,7 @@ fn a_new_follower_syncs_its_records_before_it_acknowledges_them() {
 fn a_new_leader_commits_no_record_until_its_own_sync_has_ended() {
     let cluster = NodeCluster::start(2, NO_TIMEOUTS);
     let follower = &cluster.nodes[1];
-    cluster.tool("topics create t --assignment 0:1 -c flush.messages=1");
+    cluster.tool("topics create t --assignment 0:1");
     cluster.produce(0, "t", b"first");
 
     let file = first_segment(follower, "t");

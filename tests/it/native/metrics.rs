@@ -18,7 +18,7 @@ fn value(page: &str, sample: &str) -> Option<f64> {
 fn requests_are_timed_and_their_errors_and_topics_counted() {
     let broker = Broker::start();
     let talk = TestClient::connect(&broker.bootstrap());
-    talk.create("timed", 2, &["flush.messages=1"]);
+    talk.create("timed", 2, &[]);
     let batch = batch_of(b"value", TimestampMs::now());
     for partition in [0, 1, 1, 9] {
         talk.produce("timed", partition, batch.clone());

@@ -10,7 +10,7 @@ use logbus_client::{
     ClientConfig, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartAt,
 };
 
-use crate::support::harness::{Broker, logbus};
+use crate::support::harness::{Broker, UNSYNCED, logbus};
 
 const PARTITIONS: i32 = 6;
 const VALUE: usize = 1000;
@@ -37,8 +37,8 @@ fn kill_9_does_not_lose_duplicate_or_reorder_acknowledged_records() {
 
 #[test]
 #[ignore = "slow: make test-full"]
-fn kill_9_does_not_lose_duplicate_or_reorder_records_when_every_append_is_synced() {
-    kill_under_load(&["log.flush.interval.messages=1"]);
+fn kill_9_does_not_lose_duplicate_or_reorder_records_that_are_not_synced() {
+    kill_under_load(&[UNSYNCED]);
 }
 
 /// State shared by the producer and the kill loop. The producer runs until the last kill, and each kill waits for more

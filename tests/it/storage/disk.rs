@@ -9,7 +9,7 @@ use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Se
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
 use logbus_wire::messages::produce::PartitionProduceResponse;
 
-use crate::support::harness::{Broker, TinyDisk, command_result, logbus, wait_for_exit, wait_until};
+use crate::support::harness::{Broker, TinyDisk, UNSYNCED, command_result, logbus, wait_for_exit, wait_until};
 use crate::support::http::log_syncs;
 use crate::support::test_client::{TestClient, batch_of, code};
 
@@ -415,7 +415,7 @@ fn a_loss_that_is_found_on_a_full_disk_is_reported_once_there_is_space() {
 
 #[test]
 fn a_segment_is_synced_when_it_closes() {
-    let broker = Broker::with(&["log.initial.task.delay.ms=3600000", "logbus.log.writeback.enable=false"]);
+    let broker = Broker::with(&[UNSYNCED, "log.initial.task.delay.ms=3600000", "logbus.log.writeback.enable=false"]);
     let client = TestClient::connect(&broker.bootstrap());
     client.create("t", 1, &["segment.bytes=1048576"]);
     let produce = || assert_eq!(client.produce("t", 0, batch_of(&vec![0; 600_000], TimestampMs::now())).error_code, 0);

@@ -14,7 +14,7 @@ fn failed_write_or_sync_is_neither_retried_nor_acknowledged_later() {
         let log_dirs = format!("log.dirs={},{}", first.path().display(), second.path().display());
         let mut broker = Broker::with(&[&log_dirs]);
         let client = TestClient::connect(&broker.bootstrap());
-        client.create("careful", 2, &["flush.messages=1"]);
+        client.create("careful", 2, &[]);
         let produce = |client: &TestClient, partition: i32, value: &str| {
             code(&client.produce("careful", partition, batch_of(value.as_bytes(), TimestampMs::now())))
         };
@@ -111,7 +111,7 @@ fn retention_deletes_a_segment_that_a_full_disk_cannot_rename() {
 fn a_marker_whose_sync_finds_no_space_is_not_taken_for_written() {
     let mut broker = Broker::start();
     let client = TestClient::connect(&broker.bootstrap());
-    client.create("table", 1, &["cleanup.policy=compact", "segment.bytes=1048576", "flush.messages=1"]);
+    client.create("table", 1, &["cleanup.policy=compact", "segment.bytes=1048576"]);
     for _ in 0..2 {
         assert_eq!(code(&client.produce("table", 0, batch_of(&[b'x'; 600_000], TimestampMs::now()))), ErrorCode::None);
     }

@@ -2,7 +2,7 @@
 
 use logbus_model::{ErrorCode, TimestampMs};
 
-use crate::support::harness::{Broker, wait_until};
+use crate::support::harness::{Broker, UNSYNCED, wait_until};
 use crate::support::http::get;
 use crate::support::test_client::{TestClient, batch_of, code};
 
@@ -15,26 +15,39 @@ fn recovery_point(broker: &Broker, topic: &str) -> i64 {
 }
 
 #[test]
-fn flush_messages_flushes_before_the_response_only_where_it_is_set() {
+fn every_record_is_synced_before_its_response_unless_flush_messages_is_set() {
     let broker = Broker::start();
     let client = TestClient::connect(&broker.bootstrap());
-    client.create("careful", 1, &["flush.messages=1"]);
+    client.create("default", 1, &[]);
+    client.create("timed", 1, &["flush.ms=3600000"]);
     client.create("every-third", 1, &["flush.messages=3"]);
-    client.create("easy", 1, &[]);
+    client.create("off", 1, &["flush.messages=9223372036854775807"]);
+
     for n in 1..=4 {
-        for topic in ["careful", "every-third", "easy"] {
+        for (topic, synced) in [("default", n), ("timed", n), ("every-third", n / 3 * 3), ("off", 0)] {
             let response = client.produce(topic, 0, batch_of(b"value", TimestampMs::now()));
             assert_eq!(code(&response), ErrorCode::None);
+            assert_eq!(recovery_point(&broker, topic), synced, "{topic}");
         }
-        assert_eq!(recovery_point(&broker, "careful"), n);
-        assert_eq!(recovery_point(&broker, "every-third"), n / 3 * 3);
     }
-    assert_eq!(recovery_point(&broker, "easy"), 0, "by default, flushing is left to the operating system");
+}
+
+#[test]
+fn a_topic_overrides_a_broker_that_does_not_sync() {
+    let broker = Broker::with(&[UNSYNCED]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("default", 1, &[]);
+    client.create("on", 1, &["flush.messages=1"]);
+
+    for (topic, synced) in [("default", 0), ("on", 1)] {
+        assert_eq!(code(&client.produce(topic, 0, batch_of(b"value", TimestampMs::now()))), ErrorCode::None);
+        assert_eq!(recovery_point(&broker, topic), synced, "{topic}");
+    }
 }
 
 #[test]
 fn flush_ms_flushes_an_idle_partition() {
-    let broker = Broker::start();
+    let broker = Broker::with(&[UNSYNCED]);
     let client = TestClient::connect(&broker.bootstrap());
     client.create("timed", 1, &["flush.ms=50"]);
     assert_eq!(code(&client.produce("timed", 0, batch_of(b"value", TimestampMs::now()))), ErrorCode::None);

@@ -9,12 +9,13 @@ use logbus_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
 
-use crate::support::harness::{Broker, TinyDisk, command_result, logbus, wait_until};
+use crate::support::harness::{Broker, TinyDisk, UNSYNCED, command_result, logbus, wait_until};
 use crate::support::test_client::{TestClient, batch_of, code};
 
 const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 
-const FREQUENT_MAINTENANCE: [&str; 3] = [
+const FREQUENT_MAINTENANCE: [&str; 4] = [
+    UNSYNCED,
     "log.initial.task.delay.ms=0",
     "log.retention.check.interval.ms=500",
     "log.flush.offset.checkpoint.interval.ms=500",

@@ -19,6 +19,9 @@ pub use super::skips::{asserts_timing, skip, skip_privileged};
 /// while its server restarts, and a client that connects too early could connect to itself.
 const PORTS: Range<u16> = 20_000..32_000;
 
+/// The broker config that switches the sync of every record off.
+pub const UNSYNCED: &str = "log.flush.interval.messages=9223372036854775807";
+
 /// Returns how long a test waits for something that is stuck: a minute, or `LOGBUS_TEST_WAIT_SECONDS`.
 pub fn test_timeout() -> Duration {
     let seconds = std::env::var("LOGBUS_TEST_WAIT_SECONDS").map(|text| text.parse().expect("a number of seconds"));

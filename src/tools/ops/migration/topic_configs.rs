@@ -40,7 +40,12 @@ pub(super) fn check(topics: &[DescribedTopic]) -> Vec<Finding> {
     let changed = changed.into_iter().map(|((name, now, later), count)| {
         let detail = format!("the default of {name} changes from {now} to {later} for {}", plural(count, "topic"));
         let broker_name = table::find(Scope::Topic, name).and_then(|setting| setting.synonym).unwrap_or(name);
-        Finding::new(CHECK, Health::Warning, detail).with_hint(format!("to keep it, set {broker_name}={now}"))
+        let effect = match name {
+            "flush.messages" => "each write will wait for the disk, and survive a power cut; ",
+            _ => "",
+        };
+        let hint = format!("{effect}to keep the old default, set {broker_name}={now}");
+        Finding::new(CHECK, Health::Warning, detail).with_hint(hint)
     });
     ignored.chain(changed).collect()
 }
@@ -86,5 +91,14 @@ mod tests {
         let changed = format!("the default of {after_max} changes from {unlimited} to 3600000 for 1 topic");
         assert_eq!(details(&configs), ["message.downconversion.enable has no effect in logbus: t", &changed]);
         assert_eq!(details(&[(after_max, unlimited, Source::StaticBroker)]), [""; 0]);
+    }
+
+    #[test]
+    fn reports_the_topics_that_logbus_will_begin_to_sync() {
+        let unlimited = "9223372036854775807";
+        let changed = format!("the default of flush.messages changes from {unlimited} to 1 for 1 topic");
+
+        assert_eq!(details(&[("flush.messages", unlimited, Source::Default)]), [changed]);
+        assert_eq!(details(&[("flush.messages", "10000", Source::StaticBroker)]), [""; 0]);
     }
 }
