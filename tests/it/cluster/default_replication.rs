@@ -64,7 +64,8 @@ fn a_new_topic_has_three_replicas_and_needs_two_without_an_override() {
 
     cluster.tool("configs set --all-brokers min.insync.replicas=1");
     assert_config(&client, TOPIC, "t", MIN_ISR, ("1", CLUSTER_WIDE));
-    cluster.tool("configs unset --all-brokers min.insync.replicas");
+    let unset = cluster.tool("configs unset --all-brokers min.insync.replicas");
+    assert!(unset.err.contains("is 2 for topics with three or more replicas"), "{unset:?}");
     assert_config(&client, TOPIC, "t", MIN_ISR, ("2", DEFAULT));
 }
 

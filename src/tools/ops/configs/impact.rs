@@ -13,9 +13,9 @@ use super::layers::{Edits, Layers, MIN_ISR, RETENTION_KEYS, ReplicaConfigs, brok
 pub use super::retention::Cause;
 use super::retention::{Retention, records_over_limit};
 use super::{Change, ConfigEntry, Resource, ResourceConfigs, ResourceType, Source, describe, describe_at, no_effect};
-use crate::Result;
 use crate::cluster::Side;
 use crate::log_size::{self, PartitionLog};
+use crate::{Result, features};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topic, Topics};
 use logbus_model::{CollectRows, TimestampMs, format};
 use logbus_tasks::JoinSet;
@@ -25,6 +25,7 @@ const LOOKAHEAD_MS: i64 = 60_000;
 
 const DISK_USAGE: &str = "log.retention.disk.usage.percent";
 const REMOTE_STORAGE: &str = "remote.storage.enable";
+const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 
 /// The changes to the configs of one resource.
 pub type Proposal = (Resource, Vec<(String, Change)>);
@@ -138,6 +139,7 @@ pub async fn preview(cluster: &Cluster, proposed: &[Proposal]) -> Result<Impact>
     let uncountable = impact.values.iter().filter_map(uncountable_removal);
     impact.uncounted = uncountable.collect();
     impact.notes = impact.values.iter().filter_map(|change| local_retention_note(change, &configs, &edits)).collect();
+    impact.notes.extend(default_min_isr_note(cluster, &impact.values).await);
     if let Err(error) = inspect_topics(cluster, proposed, &edits, configs, &mut impact).await
         && proposed.iter().any(changes_retention)
     {
@@ -210,6 +212,20 @@ fn local_retention_note(change: &ValueChange, configs: &Configs, edits: &Edits<'
         true => format!("{topic}: {key} deletes no records; those beyond it are read from remote storage"),
         false => format!("{topic}: {key} has no effect, because remote.storage.enable is false"),
     })
+}
+
+/// Explains the removal of the cluster-wide `min.insync.replicas`, whose default the brokers report as 1.
+async fn default_min_isr_note(cluster: &Cluster, values: &[ValueChange]) -> Option<String> {
+    let change = values.iter().find(|change| change.resource == Resource::broker(None) && change.name == MIN_ISR)?;
+    if change.new.as_ref()?.source != Source::Default {
+        return None;
+    }
+
+    // With eligible leader replicas, only logbus accepts the removal. Without them, the default is 1 everywhere.
+    let features = features::describe(cluster, Side::Brokers).await.ok()?.features;
+    let has_elr = features.iter().any(|feature| feature.name == ELR_FEATURE && feature.finalized > 0);
+    let note = format!("the default of {MIN_ISR} is 2 for topics with three or more replicas, and 1 for the others");
+    has_elr.then_some(note)
 }
 
 /// The current configs of the resources involved, as far as they can be read.
