@@ -37,7 +37,10 @@ impl ElectionCounts {
                 let (Some(before), Some(now)) = (old.partition(index), new.partition(index)) else { continue };
                 if now.leader != BrokerId::NONE && now.leader != before.leader {
                     self.all.fetch_add(1, Ordering::Relaxed);
-                    self.unclean.fetch_add(u64::from(is_unclean(before, now.leader)), Ordering::Relaxed);
+                    // A synced replica can win a clean election from outside the ISR and the ELR.
+                    let may_be_unclean = update.changes.unclean_election(id, index).is_some();
+                    self.unclean
+                        .fetch_add(u64::from(may_be_unclean && is_unclean(before, now.leader)), Ordering::Relaxed);
                 }
             }
         }

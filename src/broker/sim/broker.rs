@@ -14,7 +14,7 @@ mod replica;
 mod serve;
 mod tiering;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::context::Ctx;
@@ -23,7 +23,7 @@ use super::log::SimLog;
 use super::message::{Addr, FetchPartition, Message, PartIndex, Topology, broker_id};
 use super::rng::Rng;
 use super::time::{LAG_MAX_MS, Micros};
-use logbus_model::{BrokerId, ErrorCode, Offset};
+use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataLoader};
 use logbus_state::partition::{IsrRules, ReplicaEligibility};
 use logbus_state::replication::AlterQueue;
@@ -48,6 +48,10 @@ pub(crate) struct BrokerDisk {
     missing_logs: BTreeSet<PartIndex>,
     /// How often the disk was replaced.
     generation: u32,
+    /// The checkpoint of synced replicas, each with a broker epoch.
+    synced: BTreeMap<PartIndex, i64>,
+    /// What a replay of the local metadata log would show about [`Broker::left_without_leader`].
+    left_without_leader: BTreeMap<PartIndex, LeaderEpoch>,
 }
 
 impl BrokerDisk {
@@ -61,6 +65,8 @@ impl BrokerDisk {
             offline: Vec::new(),
             missing_logs: BTreeSet::new(),
             generation: 0,
+            synced: BTreeMap::new(),
+            left_without_leader: BTreeMap::new(),
         }
     }
 
@@ -145,6 +151,12 @@ pub(crate) struct Broker {
     missing_logs: BTreeSet<PartIndex>,
     /// How often the disk was replaced.
     disk_generation: u32,
+    /// Whether every append is synced.
+    is_synced: bool,
+    /// The checkpoint of synced replicas, each with a broker epoch.
+    synced: BTreeMap<PartIndex, i64>,
+    /// The leader epoch in which each replica last left the ISR or the ELR of a partition without a leader.
+    left_without_leader: BTreeMap<PartIndex, LeaderEpoch>,
     /// Index of the controller that is assumed to be active.
     controller: usize,
     registration_request: Option<InFlight>,
@@ -187,6 +199,9 @@ impl Broker {
             failed_dir: None,
             missing_logs: disk.missing_logs,
             disk_generation: disk.generation,
+            is_synced: topic.is_synced,
+            synced: disk.synced,
+            left_without_leader: disk.left_without_leader,
             controller: index % topology.controllers,
             registration_request: None,
             heartbeat_request: None,
@@ -204,10 +219,15 @@ impl Broker {
 
     /// Stops the process. With `clean`, syncs the logs and records a clean shutdown.
     pub fn stopped(mut self, clean: bool) -> BrokerDisk {
-        if clean {
+        // A replica counts towards the high watermark in the event that appends, so its sync is part of that event.
+        if clean || self.is_synced {
             self.sync();
+        }
+        if clean {
             self.write_checkpoint();
         }
+        self.synced.retain(|part, _| !self.replicas[*part].is_offline());
+
         BrokerDisk {
             offline: self.replicas.iter().filter(|replica| replica.is_offline()).map(|replica| replica.part).collect(),
             logs: self.replicas.into_iter().map(Replica::into_log).collect(),
@@ -215,6 +235,8 @@ impl Broker {
             loader: self.loader,
             missing_logs: self.missing_logs,
             generation: self.disk_generation,
+            synced: self.synced,
+            left_without_leader: self.left_without_leader,
             // A shutdown is clean only if every directory records it.
             clean_epoch: (clean && self.failed_dir.is_none()).then_some(self.epoch),
         }
@@ -338,6 +360,7 @@ impl Broker {
     /// Runs periodic work. Call it every [`super::time::BROKER_TICK`].
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.poll_controller(ctx);
+        self.checkpoint_synced_replicas();
         self.assign_dirs(ctx);
         self.expire_delayed_fetches(ctx);
         self.shrink_isrs(ctx);

@@ -51,6 +51,8 @@ pub struct TopicPlan {
     pub replication: usize,
     /// `min.insync.replicas`.
     pub min_insync: usize,
+    /// Whether `flush.messages` is 1.
+    pub is_synced: bool,
 }
 
 /// State of the active controller, dropped when it loses leadership.

@@ -36,7 +36,8 @@ impl Plan {
             combined: rng.chance(70),
             clients: producers + consumers + 1,
         };
-        let topic = TopicPlan { partitions: rng.between(1, 4) as usize, replication: 3, min_insync: 2 };
+        let topic =
+            TopicPlan { partitions: rng.between(1, 4) as usize, replication: 3, min_insync: 2, is_synced: false };
         let slowest = *rng.pick(&[1, 3, 10, 30]).unwrap_or(&3) * MS;
         let busy = rng.between(15, 60) as u32;
         let disk = rng.between(300, 5000);

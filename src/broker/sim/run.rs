@@ -102,6 +102,7 @@ pub fn run_seed(options: Options) -> (SeedReport, History) {
 pub(super) fn simulate(options: Options) -> (u64, World, Nemesis) {
     let mut rng = Rng::new(options.seed);
     let mut plan = Plan::draw(&mut rng, options.bug, options.trace);
+    plan.topic.is_synced = options.seed.is_multiple_of(3);
     let disks = DiskFaults::draw(options.seed, &mut plan, &mut rng);
     plan.tiering = draw_rules(options.seed, &mut rng);
     let mut world = World::new(plan, rng);

@@ -5,6 +5,7 @@ mod atomic;
 mod checkpoint;
 mod clean_shutdown;
 mod disk_failure;
+mod file_system;
 mod lock;
 mod meta_properties;
 mod names;
@@ -25,6 +26,7 @@ pub use checkpoint::{
     write_offsets,
 };
 pub use clean_shutdown::{CLEAN_SHUTDOWN_FILE, take_clean_shutdown, write_clean_shutdown};
+pub use file_system::FileSystem;
 pub use lock::DirLock;
 pub use meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 pub use names::{
@@ -40,6 +42,7 @@ pub use {
     crate::markers::distrust_checkpoints,
     atomic::{FileClass, replace_file},
     checkpoint::{FENCED_BROKERS_CHECKPOINT, read_fenced_brokers, write_fenced_brokers},
+    checkpoint::{SYNCED_REPLICAS_CHECKPOINT, read_synced_replicas, remove_synced_replicas, write_synced_replicas},
     clean_shutdown::{mark_starting, read_clean_shutdown},
     disk_failure::{discard_unsynced_after_failure, probe_disk, record_disk_failure},
     partition_metadata::{LogOwner, read_log_owner},

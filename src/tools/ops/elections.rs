@@ -98,6 +98,9 @@ pub struct ElectionRow {
     /// The logs that the controller compares in an unclean election.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replicas: Vec<ReplicaLog>,
+    /// Whether the controller knows that the candidate has every committed record.
+    #[serde(skip)]
+    pub is_candidate_complete: bool,
 }
 
 /// What the controller knows about a replica of a partition without a leader.
@@ -156,6 +159,7 @@ fn add_logs(rows: &mut [ElectionRow], recoveries: &[PartitionRecovery]) {
         row.replicas = recovery.replicas.iter().map(ReplicaLog::from).collect();
         if recovery.candidate >= 0 {
             row.election.outcome = ElectionOutcome::WouldElect;
+            row.is_candidate_complete = recovery.is_candidate_complete;
             row.candidate = Some(Candidate { broker: recovery.candidate, starts_empty: false });
         }
     }
@@ -269,7 +273,12 @@ pub async fn blocking_brokers(cluster: &Cluster, rows: &[ElectionRow]) -> Result
 fn row(topic: &str, partition: i32, predicted: Result<Candidate, ElectionOutcome>) -> ElectionRow {
     let candidate = predicted.as_ref().ok().copied();
     let outcome = predicted.err().unwrap_or(ElectionOutcome::WouldElect);
-    ElectionRow { election: Election { topic: topic.to_owned(), partition, outcome }, candidate, replicas: Vec::new() }
+    ElectionRow {
+        election: Election { topic: topic.to_owned(), partition, outcome },
+        is_candidate_complete: false,
+        candidate,
+        replicas: Vec::new(),
+    }
 }
 
 const fn refused(code: ErrorCode) -> ElectionOutcome {

@@ -1,4 +1,4 @@
-//! Unclean recovery after a crash of all nodes, with replicas that have lost acknowledged records.
+//! Elections after a crash of all nodes, with synced replicas and with replicas that have lost acknowledged records.
 
 use std::fs;
 use std::path::Path;
@@ -6,9 +6,10 @@ use std::process::Command;
 
 use logbus_log::files::{
     FENCED_BROKERS_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT, WRITTEN_CHECKPOINT,
+    read_synced_replicas,
 };
 
-use crate::support::harness::{command_result, logbus, wait_until};
+use crate::support::harness::{UNSYNCED, command_result, logbus, wait_until};
 use crate::support::node::Node;
 use crate::support::node_cluster::NodeCluster;
 
@@ -19,13 +20,13 @@ fn values() -> Vec<Vec<u8>> {
     (0..RECORDS).map(|n| format!("{n:03}").into_bytes()).collect()
 }
 
-/// Kills three nodes that have a topic for each entry of `short`, whose nodes then lose 40 of its records.
+/// Kills three unsynced nodes that have a topic for each entry of `short`, whose nodes then lose 40 of its records.
 fn crash(short: &[(&str, &[usize])]) -> NodeCluster {
     crash_formatted(short, &[])
 }
 
 fn crash_formatted(short: &[(&str, &[usize])], format_args: &[&str]) -> NodeCluster {
-    let mut cluster = NodeCluster::formatted(3, "min.insync.replicas=2", format_args);
+    let mut cluster = NodeCluster::formatted(3, &format!("min.insync.replicas=2\n{UNSYNCED}"), format_args);
     for (topic, _) in short {
         cluster.tool(&format!("topics create {topic} --assignment 0:1:2"));
         values().iter().for_each(|value| cluster.produce(0, topic, value));
@@ -69,6 +70,42 @@ fn start_and_check(cluster: &mut NodeCluster, topics: &[&str]) {
 }
 
 #[test]
+fn synced_replicas_continue_without_a_node_that_does_not_return() {
+    for format_args in [&[][..], &["--release-version", "3.9"]] {
+        let mut cluster = NodeCluster::formatted(3, "min.insync.replicas=2", format_args);
+        let lists = |cluster: &NodeCluster, count: usize| {
+            cluster.nodes.iter().all(|node| read_synced_replicas(&node.path("data")).unwrap().len() == count)
+        };
+        for topic in ["t", "unsynced"] {
+            cluster.tool(&format!("topics create {topic} --assignment 2:0:1"));
+        }
+        values().iter().for_each(|value| cluster.produce(2, "t", value));
+        assert!(wait_until(|| lists(&cluster, 2)));
+        cluster.tool("configs set --topic unsynced flush.messages=1000");
+        assert!(wait_until(|| lists(&cluster, 1)));
+
+        kill_together(&mut cluster.nodes);
+        cluster.nodes[..2].iter_mut().for_each(|node| node.restart());
+        cluster.nodes[..2].iter().for_each(|node| node.wait_for_status("ready"));
+        cluster.wait_for_isr("t", &[0, 1]);
+
+        // The logs are equal, so the first of them in the assignment leads.
+        cluster.produce(0, "t", b"after");
+        let expected = [values(), vec![b"after".to_vec()]].concat();
+        assert_eq!(cluster.client(0).read("t", 0, RECORDS + 1), expected);
+        assert!(!cluster.isr(0, "unsynced").contains(&0) && !cluster.isr(0, "unsynced").contains(&1));
+
+        cluster.nodes[2].restart();
+        cluster.nodes[2].wait_for_status("ready");
+        cluster.wait_for_isr("t", &[0, 1, 2]);
+        for node in &cluster.nodes {
+            let log = node.log();
+            assert!(!log.contains("records were lost") && !log.contains("may have been committed"), "{log}");
+        }
+    }
+}
+
+#[test]
 fn nothing_is_lost_whichever_replicas_are_short() {
     let short: [(&str, &[usize]); 5] =
         [("late", &[2]), ("leader", &[0]), ("follower", &[1]), ("two", &[0, 2]), ("early", &[0, 1])];
@@ -107,7 +144,7 @@ fn the_valid_prefix_of_a_corrupt_log_wins_over_shorter_logs() {
 
 #[test]
 fn a_node_that_was_out_before_the_crash_is_not_awaited() {
-    let mut cluster = NodeCluster::start(3, "min.insync.replicas=2");
+    let mut cluster = NodeCluster::start(3, &format!("min.insync.replicas=2\n{UNSYNCED}"));
     cluster.tool("topics create t --assignment 0:1:2");
     cluster.produce(0, "t", b"a");
     cluster.nodes[2].stop();
@@ -142,7 +179,7 @@ fn health_names_the_dead_broker_and_the_election_that_goes_on_with_the_longest_r
 
 #[test]
 fn a_replica_that_had_left_the_isr_is_awaited_only_until_the_timeout() {
-    let mut cluster = NodeCluster::start(3, "unclean.recovery.timeout.ms=500");
+    let mut cluster = NodeCluster::start(3, &format!("unclean.recovery.timeout.ms=500\n{UNSYNCED}"));
     cluster.tool("topics create t --assignment 0:1");
     cluster.nodes[1].stop();
     cluster.wait_for_isr("t", &[0]);

@@ -45,6 +45,8 @@
 //!
 //! Format 28 (cbdbd655): `orders` has three records, and replicas on the stopped brokers 2 and 3. The values of
 //! `min.insync.replicas` have the leading zero that marks a default.
+//!
+//! Format 29 adds `logbus-synced-replicas`. Its sample is in the tests of `src/storage/log/files/checkpoint.rs`.
 
 use std::fs;
 use std::process::Command;

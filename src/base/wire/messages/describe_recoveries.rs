@@ -36,6 +36,8 @@ message! {
         // The time until the controller elects a leader without the awaited replicas, or -1 if that needs a request.
         remaining_ms: i64 = -1,
         replicas: Vec<ReplicaRecovery>,
+        // Whether the candidate has every committed record.
+        is_candidate_complete: bool [0+; tag 0 0+],
     }
     ReplicaRecovery {
         broker_id: i32,

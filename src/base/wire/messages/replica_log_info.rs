@@ -37,6 +37,8 @@ message! {
         valid_end_offset: i64 [0+; tag 0 0+] = -1,
         // The fenced brokers that have no committed record which this replica has not synced.
         superseded_brokers: Vec<i32> [0+; tag 1 0+],
+        // Whether the replica was in sync until the partition lost its leader, and has synced all that it acknowledged.
+        is_complete: bool [0+; tag 2 0+],
     }
     EpochStart {
         epoch: i32,

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::runtime::cluster::config_rules::effective_config;
 use crate::runtime::cluster::controller_link::ControllerLink;
@@ -350,7 +350,6 @@ impl Broker {
             tiering.on_metadata(self, update);
         }
         self.apply_to_coordinators(update);
-        self.replicas.update_synced_topics(update);
 
         // The partitions of a topic share one config.
         let mut configs: HashMap<String, Arc<PartitionConfig>> = HashMap::new();
@@ -365,7 +364,9 @@ impl Broker {
         };
 
         // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.
+        let withdrawal = self.withdraw_synced_replicas(update, has_new_defaults, &mut config_of);
         let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);
+        drop(withdrawal);
         let losses = self.apply_to_replicas(update, &mut config_of);
         for (partition, config) in lower_min_isr {
             partition.configure(config);
@@ -389,6 +390,28 @@ impl Broker {
         self.forget_deleted_topics(update);
         self.groups.share_leader().on_metadata(self, update);
         self.notify_broker_changes(update);
+        if update.changes.topics().next().is_some() || !update.changes.configs.is_empty() {
+            self.replicas.review_synced_replicas();
+        }
+    }
+
+    /// Withdraws the evidence of the replicas that stop syncing with this update, before they acknowledge another record.
+    fn withdraw_synced_replicas(
+        &self,
+        update: &MetadataUpdate,
+        has_new_defaults: bool,
+        config_of: &mut dyn FnMut(&str) -> Arc<PartitionConfig>,
+    ) -> Option<MutexGuard<'_, ()>> {
+        let mut syncs = |topic: &str| config_of(topic).syncs_every_append();
+        let mut changed_topics = update.changes.configs.iter().filter(|resource| resource.kind == ConfigKind::Topic);
+        // The static config may have changed since the previous run.
+        let is_first_update = update.old.offset().get() < 0;
+        if !is_first_update && !has_new_defaults && changed_topics.all(|topic| syncs(&topic.name)) {
+            return None;
+        }
+
+        let topic_syncs = |id| update.new.topic_by_id(id).is_some_and(|topic| syncs(topic.name.as_str()));
+        Some(self.replicas.withdraw_synced_replicas(topic_syncs))
     }
 
     /// Passes an update on to the coordinators, before any of them gains or loses a partition through it.

@@ -39,7 +39,7 @@ pub(super) fn start_maintenance(broker: &Arc<Broker>, health: &Arc<NodeHealth>) 
     let replicas = Arc::clone(&broker.replicas);
     let metadata = Arc::clone(&broker.metadata);
     let mut threads = vec![
-        spawn_essential("fenced-brokers", health, move || replicas.supersede_fenced_brokers(&metadata))?,
+        spawn_essential("fenced-brokers", health, move || replicas.checkpoint_for_elections(&metadata))?,
         spawn_essential("handover", health, move || housekeeping::hand_over_full_replicas(&full))?,
         spawn_essential("housekeeping", health, move || housekeeping::run(&housekeeper, &runtime))?,
         Builder::new().name("cleaner".to_owned()).spawn(move || cleaner::threads::run(&cleaned))?,

@@ -74,15 +74,30 @@ impl Broker {
             let state = self.image.topic_by_id(topic_id)?.partition(partition)?;
             let is_offline = replica.is_offline() || self.missing_logs.contains(&replica.part);
             let error = if is_offline { ErrorCode::KafkaStorageError } else { ErrorCode::None };
+            let was_in_sync = self.left_without_leader.get(&replica.part) == Some(&state.leader_epoch);
             (state.has_replica(self.id) && needs_log_info(state, self.id)).then(|| ReplicaLogInfo {
                 topic_id,
                 partition,
                 partition_epoch: state.partition_epoch,
                 error_code: error.code(),
+                is_complete: was_in_sync && self.synced.contains_key(&replica.part),
                 ..log_info(replica.log.end(), replica.log.epochs())
             })
         };
         self.replicas.iter().filter_map(describe).collect()
+    }
+
+    /// Renews the entries of the synced replicas, and adds those whose partitions have a leader.
+    pub(super) fn checkpoint_synced_replicas(&mut self) {
+        if !self.opened || !self.is_synced {
+            return;
+        }
+        for replica in &self.replicas {
+            let has_leader = replica.state.as_ref().is_some_and(|state| state.assignment().leader != BrokerId::NONE);
+            if has_leader || self.synced.contains_key(&replica.part) {
+                self.synced.insert(replica.part, self.epoch);
+            }
+        }
     }
 
     pub(super) fn send_to_controller(&self, message: Message, ctx: &mut Ctx<'_>) {
@@ -205,6 +220,8 @@ impl Broker {
         let new = Arc::clone(&self.image);
         let mut changes = std::mem::take(&mut self.replayed);
         changes.merge(MetadataChanges::between(&old, &new));
+        let previous_epoch = changes.replaced_registration(self.id).map(|(epoch, _)| epoch);
+        self.synced.retain(|_, epoch| Some(*epoch) == previous_epoch);
         self.apply_changes(&MetadataUpdate { old, new, changes }, ctx);
     }
 
@@ -217,13 +234,18 @@ impl Broker {
         for change in changes.for_broker(self.id, old, &self.image) {
             match change {
                 LocalChange::Lead { partition, state, .. } | LocalChange::Follow { partition, state, .. } => {
-                    self.place(partition as PartIndex, &state, update, ctx);
+                    let part = partition as PartIndex;
+                    if let Some(epoch) = changes.left_without_leader(Broker::key(part).0, partition, self.id) {
+                        self.left_without_leader.insert(part, epoch);
+                    }
+                    self.place(part, &state, update, ctx);
                 }
                 LocalChange::Remove { partition, .. } => {
                     let part = partition as PartIndex;
                     self.replicas[part].leave(self.id, ctx);
                     self.checkpoint[part] = Offset::ZERO;
                     self.missing_logs.remove(&part);
+                    self.synced.remove(&part);
                 }
             }
         }

@@ -3,7 +3,7 @@
 use super::super::bug::Bug;
 use super::super::client::{Consumer, Producer};
 use super::super::context::Ctx;
-use super::super::controller::{Controller, TOPIC, TOPIC_ID};
+use super::super::controller::{Controller, TOPIC, TOPIC_ID, TopicPlan};
 use super::super::invariants::converges;
 use super::super::log::{Batch, SimLog};
 use super::super::message::{Addr, Message, broker_id, broker_index};
@@ -14,7 +14,7 @@ use super::super::time::{Micros, SECOND};
 use super::super::world::{StopKind, World};
 use logbus_log::producers::AppendDecision;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset};
-use logbus_state::metadata::{ConfigResource, DirectoryId, PartitionImage};
+use logbus_state::metadata::{ConfigResource, DirectoryId, PartitionImage, RecoveryState};
 use logbus_wire::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionRequestPartitionData, AlterPartitionRequestTopicData, BrokerState,
 };
@@ -86,6 +86,80 @@ fn a_replica_that_kept_its_records_leads_after_a_crash_of_all_brokers() {
         pass(&mut world, 5);
     }
     assert_eq!(broker_index(partition(&world).leader), Some(intact));
+    assert!(converges(&mut world), "{:?}", world.oracle.take());
+}
+
+/// Returns three combined nodes after some traffic.
+fn combined_nodes(seed: u64, is_synced: bool, min_insync: usize) -> World {
+    let mut rng = Rng::new(seed);
+    let mut plan = Plan::draw(&mut rng, Bug::None, false);
+    plan.topology.brokers = 3;
+    plan.topology.combined = true;
+    plan.topic = TopicPlan { partitions: 1, replication: 3, min_insync, is_synced };
+
+    let mut world = World::new(plan, rng);
+    pass(&mut world, 8);
+    world
+}
+
+/// Cuts the power of all running nodes, and starts those in `returning`.
+fn cut_power(world: &mut World, returning: [usize; 2]) {
+    for node in 0..3 {
+        if world.machines[node].up {
+            world.stop_machine(node, StopKind::PowerCut, Micros::MAX);
+        }
+    }
+    for node in returning {
+        world.start(node);
+    }
+}
+
+#[test]
+fn synced_replicas_continue_after_a_power_cut_from_which_one_node_never_returns() {
+    for (seed, min_insync, dead) in (0..24).map(|seed| (seed, 1 + seed as usize % 2, seed as usize % 3)) {
+        let mut world = combined_nodes(seed, true, min_insync);
+        let returning = [(dead + 1) % 3, (dead + 2) % 3];
+        cut_power(&mut world, returning);
+        if seed >= 12 {
+            // The power fails again while the controller waits for the session of the dead node.
+            pass(&mut world, 3);
+            cut_power(&mut world, returning);
+        }
+
+        pass(&mut world, 10);
+        let resumed = world.now;
+        pass(&mut world, 5);
+        assert!(world.producers.iter().all(|producer| producer.made_progress_since(resumed)), "seed {seed}");
+        assert_eq!((partition(&world).isr.len(), partition(&world).recovery), (2, RecoveryState::Recovered));
+
+        world.start(dead);
+        assert!(converges(&mut world), "seed {seed}: {:?}", world.oracle.take());
+        assert!(world.oracle.losses.reported.is_empty());
+    }
+}
+
+#[test]
+fn unsynced_replicas_wait_for_a_node_that_does_not_return() {
+    let mut world = combined_nodes(1, false, 2);
+    cut_power(&mut world, [0, 1]);
+    pass(&mut world, 20);
+    assert_eq!(broker_index(partition(&world).leader), None);
+}
+
+#[test]
+fn a_synced_replica_that_had_left_the_isr_does_not_lead_after_a_power_cut() {
+    let mut world = combined_nodes(1, true, 1);
+    let leader = broker_index(partition(&world).leader).unwrap();
+    let [behind, wiped] = [(leader + 1) % 3, (leader + 2) % 3];
+    world.stop_machine(behind, StopKind::Killed, Micros::MAX);
+    pass(&mut world, 10);
+
+    world.stop_machine(wiped, StopKind::Wiped, Micros::MAX);
+    cut_power(&mut world, [behind, wiped]);
+    pass(&mut world, 20);
+    assert_eq!(broker_index(partition(&world).leader), None);
+
+    world.start(leader);
     assert!(converges(&mut world), "{:?}", world.oracle.take());
 }
 

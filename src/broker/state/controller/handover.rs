@@ -61,8 +61,12 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure<'_>
 ///
 /// After a crash of all nodes, the log still lists every broker as active. If each registration passed leadership to the
 /// next of them, the broker that starts last would count as the last leader, whatever its log has lost.
+///
+/// Even the leader is awaited while no member of the ISR has made contact. The record that removes a restarted broker from
+/// the ISR then also ends the leader epoch, which proves that nothing was committed without that broker.
 fn is_awaited(ctx: &Context<'_>, sessions: &BrokerSessions, partition: &PartitionImage, id: BrokerId) -> bool {
-    id != partition.leader && sessions.is_unheard(id) && is_acceptable_leader(ctx.image, partition, id)
+    let keeps_leading = id == partition.leader && !partition.isr.iter().all(|member| sessions.is_unheard(*member));
+    !keeps_leading && sessions.is_unheard(id) && is_acceptable_leader(ctx.image, partition, id)
 }
 
 /// Elects leaders for the leaderless partitions of broker `id`, after it is unfenced or first contacts this controller.

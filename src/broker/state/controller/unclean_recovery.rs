@@ -1,4 +1,5 @@
-//! Unclean recovery (KIP-966): elects the most complete replica of a partition that has none known to be complete.
+//! Unclean recovery (KIP-966): elects the most complete replica of a partition whose ISR and ELR cannot lead.
+//! That election is clean if a replica was in sync until the partition lost its leader, and synced what it acknowledged.
 //!
 //! With each heartbeat, a broker reports its logs of the partitions without a leader. Nothing is stored in the metadata
 //! log, so a new controller starts over. `election` has the rules for one partition, and `logs` compares the logs.
@@ -25,7 +26,7 @@ use logbus_wire::records::metadata::{MetadataRecord, PartitionChangeRecord};
 
 /// Returns whether a broker reports its log of a partition. A replica that is known to be complete leads without that.
 pub fn needs_log_info(partition: &PartitionImage, id: BrokerId) -> bool {
-    partition.leader == BrokerId::NONE && !is_known_complete(partition, id)
+    partition.leader == BrokerId::NONE && !partition.is_known_complete(id)
 }
 
 /// Returns the logs that broker `id` must sync to have every committed record that it shares with a fenced broker. `None`
@@ -41,11 +42,6 @@ pub fn logs_to_supersede(image: &MetadataImage, id: BrokerId, fenced: BrokerId) 
         }
     }
     (!logs.is_empty()).then_some(logs)
-}
-
-fn is_known_complete(partition: &PartitionImage, id: BrokerId) -> bool {
-    let is_eligible = partition.isr.contains(&id) || partition.elr().contains(&id);
-    is_eligible && partition.unclean_isr_member() != Some(id)
 }
 
 /// A replica's log, and the time of its first report in this partition epoch.
@@ -212,7 +208,7 @@ impl UncleanRecoveryManager {
                 Replica::OfflineUnreported
             } else if is_online && is_starting(id) {
                 Replica::Starting
-            } else if is_superseded(id) && !is_known_complete(partition, id) {
+            } else if is_superseded(id) && !partition.is_known_complete(id) {
                 Replica::Superseded
             } else {
                 Replica::Down

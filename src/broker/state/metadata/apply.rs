@@ -252,8 +252,11 @@ impl MetadataImage {
             .ok_or(ApplyError::UnknownPartition { topic: record.topic_id, partition: record.partition_id, count })?;
         let merged = slot.merged(record)?;
         changes.membership(record.topic_id, record.partition_id, slot, &merged);
+        changes.departures(record.topic_id, record.partition_id, slot, &merged);
         *slot = Arc::new(merged);
-        changes.election(record.topic_id, record.partition_id, slot);
+        if slot.leader != BrokerId::NONE {
+            changes.election(record.topic_id, record.partition_id, slot);
+        }
         changes.partition(record.topic_id, &topic.name, record.partition_id);
         Ok(())
     }

@@ -17,6 +17,8 @@ pub struct MetadataChanges {
     unclean_elections: BTreeMap<(Uuid, PartitionId), LeaderEpoch>,
     /// `true` for a replica that an unclean election has passed over, and `false` once it has joined the ISR.
     passed_over: BTreeMap<(Uuid, PartitionId, BrokerId), bool>,
+    /// For a replica that left the ISR or the ELR while its partition had no leader, the leader epoch of that time.
+    left_without_leader: BTreeMap<(Uuid, PartitionId, BrokerId), LeaderEpoch>,
     /// Resources whose dynamic config was changed or removed.
     pub configs: BTreeSet<ConfigResource>,
     /// Brokers that were registered, changed or unregistered.
@@ -121,6 +123,24 @@ impl MetadataChanges {
         self.passed_over.get(&(id, partition, broker)) == Some(&true)
     }
 
+    /// Records the replicas that one record removes from the ISR or the ELR of a partition that then has no leader.
+    pub(super) fn departures(&mut self, id: Uuid, partition: PartitionId, old: &PartitionImage, new: &PartitionImage) {
+        if new.leader != BrokerId::NONE {
+            return;
+        }
+        for broker in new.replicas.iter().copied() {
+            if old.is_known_complete(broker) && !new.is_known_complete(broker) {
+                self.left_without_leader.insert((id, partition, broker), new.leader_epoch);
+            }
+        }
+    }
+
+    /// Returns the leader epoch in which `broker`'s replica left the ISR or the ELR of a partition without a leader. While
+    /// that epoch lasts, the replica has acknowledged every committed record.
+    pub fn left_without_leader(&self, id: Uuid, partition: PartitionId, broker: BrokerId) -> Option<LeaderEpoch> {
+        self.left_without_leader.get(&(id, partition, broker)).copied()
+    }
+
     /// Returns whether nothing relevant to a broker changed.
     pub fn is_empty(&self) -> bool {
         *self == MetadataChanges::default()
@@ -146,6 +166,7 @@ impl MetadataChanges {
         self.replaced.extend(later.replaced);
         self.unclean_elections.extend(later.unclean_elections);
         self.passed_over.extend(later.passed_over);
+        self.left_without_leader.extend(later.left_without_leader);
         self.configs.extend(later.configs);
         self.brokers.extend(later.brokers);
         self.controllers |= later.controllers;
@@ -343,6 +364,33 @@ mod tests {
             let update = step(&mut loader, &[change(-1), change(last_member)]);
             assert_eq!(update.changes.unclean_election(topic_id, 0), expected, "broker {last_member}");
         }
+    }
+
+    #[test]
+    fn only_a_record_shows_that_a_replica_left_the_isr_when_nothing_could_be_committed() {
+        let topic_id = Uuid(1001);
+        let partition = PartitionRecord {
+            topic_id,
+            partition_id: 0,
+            replicas: vec![1, 2, 3, 4],
+            isr: vec![1, 2, 3, 4],
+            leader: 4,
+            leader_epoch: 0,
+            ..Default::default()
+        };
+        let change = |leader: i32, isr: &[i32]| {
+            let isr = Some(isr.to_vec());
+            let record = PartitionChangeRecord { topic_id, partition_id: 0, leader, isr, ..Default::default() };
+            MetadataRecord::PartitionChangeRecord(record)
+        };
+        let epochs =
+            |changes: &MetadataChanges| [1, 2, 3, 4].map(|id| changes.left_without_leader(topic_id, 0, BrokerId(id)));
+        let mut loader = MetadataLoader::default();
+        step(&mut loader, &[created("t", 1001), MetadataRecord::PartitionRecord(partition)]);
+
+        let update = step(&mut loader, &[change(-2, &[2, 3, 4]), change(-1, &[3, 4]), change(-2, &[4])]);
+        assert_eq!(epochs(&update.changes), [None, Some(LeaderEpoch(1)), Some(LeaderEpoch(1)), None]);
+        assert_eq!(epochs(&MetadataChanges::skipped(&update.old, &update.new)), [None; 4]);
     }
 
     #[test]

@@ -164,6 +164,12 @@ impl PartitionImage {
         self.last_isr_member().filter(|_| self.recovery == RecoveryState::Recovering)
     }
 
+    /// Returns whether the metadata shows that `broker`'s replica has every committed record.
+    pub(crate) fn is_known_complete(&self, broker: BrokerId) -> bool {
+        let is_eligible = self.isr.contains(&broker) || self.elr().contains(&broker);
+        is_eligible && self.unclean_isr_member() != Some(broker)
+    }
+
     /// Returns the replica that stays in the ISR of a replicated partition without a leader, because ELR is disabled.
     pub(super) fn last_isr_member(&self) -> Option<BrokerId> {
         let [member] = *self.isr else { return None };

@@ -5,10 +5,10 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use super::{replace_unsynced, write_atomically, write_over_unsynced};
+use super::{replace_unsynced, sync_dir, write_atomically, write_over_unsynced};
 use crate::error::{IoContext, LogError};
 use crate::open_files::OPEN_FILES;
-use logbus_model::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
+use logbus_model::{BrokerId, LeaderEpoch, Offset, PartitionId, TopicName, TopicPartition, Uuid};
 
 /// The checkpoint of the offsets up to which each log was flushed.
 pub const RECOVERY_POINT_CHECKPOINT: &str = "recovery-point-offset-checkpoint";
@@ -20,6 +20,8 @@ pub const CLEANER_OFFSET_CHECKPOINT: &str = "cleaner-offset-checkpoint";
 pub const LOG_START_OFFSET_CHECKPOINT: &str = "log-start-offset-checkpoint";
 /// The checkpoint of the fenced brokers whose committed records this broker has synced.
 pub const FENCED_BROKERS_CHECKPOINT: &str = "logbus-fenced-brokers";
+/// The checkpoint of the replicas that have synced every record that they acknowledged.
+pub const SYNCED_REPLICAS_CHECKPOINT: &str = "logbus-synced-replicas";
 
 /// Splits a checkpoint into the fields of each entry. Fails on a wrong version, entry count or field count.
 fn entries<const N: usize>(text: &str) -> Result<Vec<[&str; N]>, String> {
@@ -107,6 +109,37 @@ pub fn write_fenced_brokers(dir: &Path, epochs: &BTreeMap<BrokerId, i64>) -> Res
         let _ = writeln!(text, "{id} {epoch}");
     }
     write_atomically(&dir.join(FENCED_BROKERS_CHECKPOINT), text.as_bytes())
+}
+
+/// Reads the `<topic ID> <partition> <broker epoch>` lines of a log directory's [`SYNCED_REPLICAS_CHECKPOINT`], if it has
+/// one.
+pub fn read_synced_replicas(dir: &Path) -> Result<BTreeMap<(Uuid, PartitionId), i64>, LogError> {
+    let path = dir.join(SYNCED_REPLICAS_CHECKPOINT);
+    let Some(text) = read(&path)? else { return Ok(BTreeMap::new()) };
+    parse_synced_replicas(&text).map_err(|reason| LogError::corrupt(&path, reason))
+}
+
+fn parse_synced_replicas(text: &str) -> Result<BTreeMap<(Uuid, PartitionId), i64>, String> {
+    let mut epochs = BTreeMap::new();
+    for [topic_id, partition, epoch] in entries(text)? {
+        let topic_id = topic_id.parse().map_err(|_| format!("invalid topic ID `{topic_id}`"))?;
+        epochs.insert((topic_id, number(partition)?), number(epoch)?);
+    }
+    Ok(epochs)
+}
+
+/// Replaces a log directory's [`SYNCED_REPLICAS_CHECKPOINT`].
+pub fn write_synced_replicas(dir: &Path, epochs: &BTreeMap<(Uuid, PartitionId), i64>) -> Result<(), LogError> {
+    let mut text = format!("0\n{}\n", epochs.len());
+    for ((topic_id, partition), epoch) in epochs {
+        let _ = writeln!(text, "{topic_id} {partition} {epoch}");
+    }
+    write_atomically(&dir.join(SYNCED_REPLICAS_CHECKPOINT), text.as_bytes())
+}
+
+/// Durably removes a log directory's [`SYNCED_REPLICAS_CHECKPOINT`].
+pub fn remove_synced_replicas(dir: &Path) -> Result<(), LogError> {
+    if logbus_removal::remove_derived(&dir.join(SYNCED_REPLICAS_CHECKPOINT))? { sync_dir(dir) } else { Ok(()) }
 }
 
 /// Replaces an offset checkpoint.
@@ -198,6 +231,23 @@ mod tests {
         assert_eq!(fs::read_to_string(&path).unwrap(), "0\n2\nflights 0 7\nflights 1 0\n");
         assert_eq!(read_offsets(&path).unwrap(), offsets);
         assert!(!dir.path().join("recovery-point-offset-checkpoint.tmp").exists());
+    }
+
+    #[test]
+    fn the_synced_replicas_of_format_29_are_read_and_written_back() {
+        const SAMPLE: &str = "0\n2\nMkU3OEVBNTcwNTJENDM2Qg 0 17\nMkU3OEVBNTcwNTJENDM2Qg 3 17\n";
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(SYNCED_REPLICAS_CHECKPOINT);
+        fs::write(&path, SAMPLE).unwrap();
+
+        let topic_id: Uuid = "MkU3OEVBNTcwNTJENDM2Qg".parse().unwrap();
+        let entries = read_synced_replicas(dir.path()).unwrap();
+        assert_eq!(entries, BTreeMap::from([((topic_id, 0), 17), ((topic_id, 3), 17)]));
+
+        remove_synced_replicas(dir.path()).unwrap();
+        assert!(read_synced_replicas(dir.path()).unwrap().is_empty());
+        write_synced_replicas(dir.path(), &entries).unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), SAMPLE);
     }
 
     #[test]

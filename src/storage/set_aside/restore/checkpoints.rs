@@ -5,8 +5,8 @@ use std::path::Path;
 use crate::Error;
 use logbus_log::files::{
     CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_CHECKPOINT, FENCED_BROKERS_CHECKPOINT, LOG_START_OFFSET_CHECKPOINT,
-    RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT, WRITTEN_CHECKPOINT, read_offsets, read_written,
-    write_offsets, write_written,
+    RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT, SYNCED_REPLICAS_CHECKPOINT, WRITTEN_CHECKPOINT,
+    read_offsets, read_written, write_offsets, write_written,
 };
 use logbus_model::{Offset, TopicPartition};
 use logbus_removal::{Owner, remove_derived, sync_dir};
@@ -22,8 +22,9 @@ pub(super) fn forget(log_dir: &Path, partition: &TopicPartition, owner: &Owner) 
 
 /// Leaves only the partition's log start offset, and withdraws the claim that the logs are as the broker left them.
 pub(super) fn reset(log_dir: &Path, partition: &TopicPartition, log_start: i64, owner: &Owner) -> Result<(), Error> {
-    // With the marker, the controller would also assume that the replica has all committed records (KIP-966).
+    // With these files, the controller would also assume that the replica has all committed records (KIP-966).
     remove_derived(&log_dir.join(CLEAN_SHUTDOWN_FILE))?;
+    remove_derived(&log_dir.join(SYNCED_REPLICAS_CHECKPOINT))?;
     // A fenced broker may have records that the restored replica lacks.
     remove_derived(&log_dir.join(FENCED_BROKERS_CHECKPOINT))?;
 

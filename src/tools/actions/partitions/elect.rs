@@ -58,7 +58,12 @@ impl Action for ElectLeaders {
         let (mut report, planned) = report("would get", planned, &hints);
         if self.is_unclean() && report.has_changes {
             report.risk = Risk::DeletesRecords;
-            report.warnings.push(Warning::effect("the records that the new leaders do not have are lost"));
+            let mut elections = planned.iter().filter(|row| row.election.outcome == ElectionOutcome::WouldElect);
+            report.warnings.push(Warning::effect(if elections.all(|row| row.is_candidate_complete) {
+                "the new leaders have every committed record, so only uncommitted records can be lost"
+            } else {
+                "the records that the new leaders do not have are lost"
+            }));
             let emptied = Vec::from_iter(planned.iter().filter(|row| row.candidate.is_some_and(|c| c.starts_empty)));
             if !emptied.is_empty() {
                 let names = list(emptied.iter().map(|row| name(&row.election)));
@@ -79,6 +84,7 @@ impl Action for ElectLeaders {
                 election,
                 candidate: None,
                 replicas: Vec::new(),
+                is_candidate_complete: false,
             }));
         }
         let names = elected(&results).into_iter().map(|(topic, partition)| format!("{topic}-{partition}"));
@@ -161,7 +167,7 @@ pub fn table(elections: &[ElectionRow]) -> Table {
     } else {
         Table::new(&["TOPIC", ">P", "ELECTION"])
     };
-    for ElectionRow { election, candidate, replicas } in elections {
+    for ElectionRow { election, candidate, replicas, .. } in elections {
         let outcome = match &election.outcome {
             ElectionOutcome::Elected => "new leader".to_owned(),
             ElectionOutcome::WouldElect => match candidate {

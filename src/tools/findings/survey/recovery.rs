@@ -10,7 +10,12 @@ pub(super) fn evaluate(recoveries: &[PartitionRecovery], is_running: impl Fn(i32
     let is_waiting = |recovery: &&PartitionRecovery| {
         recovery.candidate >= 0 && recovery.replicas.iter().any(|replica| replica.is_awaited)
     };
-    let waiting = Vec::from_iter(recoveries.iter().filter(is_waiting));
+    let mut waiting = Vec::from_iter(recoveries.iter().filter(is_waiting));
+    let is_at_risk = waiting.iter().any(|recovery| !recovery.is_candidate_complete);
+    if is_at_risk {
+        waiting.retain(|recovery| !recovery.is_candidate_complete);
+    }
+
     let replicas = waiting.iter().flat_map(|recovery| &recovery.replicas);
     let awaited = replicas.filter(|replica| replica.is_awaited).map(|replica| replica.broker_id).to_set();
     let brokers = match awaited.len() {
@@ -18,6 +23,12 @@ pub(super) fn evaluate(recoveries: &[PartitionRecovery], is_running: impl Fn(i32
         1 => format!("broker {}", abbreviated_list(&awaited)),
         _ => format!("brokers {}", abbreviated_list(&awaited)),
     };
+
+    if !is_at_risk {
+        let detail = format!("the controller waits for reports from {brokers}; no committed record is at risk");
+        let reading = Reading::count(CheckId::UncleanRecovery, waiting.len(), 0, detail);
+        return Some(reading.is(Kind::RecoveryWaiting, Severity::Fail));
+    }
 
     let is_limited = waiting.iter().all(|recovery| recovery.remaining_ms >= 0);
     let limit = match waiting.iter().map(|recovery| recovery.remaining_ms).max() {
@@ -53,12 +64,27 @@ mod tests {
 
     fn awaiting(broker_id: i32, candidate: i32, remaining_ms: i64) -> PartitionRecovery {
         let replicas = vec![ReplicaRecovery { broker_id, is_awaited: true, ..ReplicaRecovery::default() }];
-        PartitionRecovery { topic: "t".to_owned(), partition: 0, candidate, remaining_ms, replicas }
+        PartitionRecovery {
+            topic: "t".to_owned(),
+            partition: 0,
+            candidate,
+            remaining_ms,
+            replicas,
+            is_candidate_complete: false,
+        }
     }
 
     #[test]
     fn a_partition_without_a_running_replica_gets_no_advice() {
         assert!(evaluate(&[awaiting(3, -1, -1)], |_| false).is_none());
+    }
+
+    #[test]
+    fn a_complete_candidate_needs_no_unclean_election() {
+        let recovery = PartitionRecovery { is_candidate_complete: true, ..awaiting(3, 1, 20_000) };
+        let reading = evaluate(&[recovery], |_| false).unwrap().reading;
+        assert!(reading.detail.ends_with("no committed record is at risk"), "{}", reading.detail);
+        assert!(reading.next.is_none());
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod removal;
 mod set_aside;
 mod slow_disks;
 mod superseded;
+mod synced;
 mod tiered;
 
 use std::collections::{HashMap, HashSet};
@@ -29,7 +30,7 @@ use tracing::{error, warn};
 pub(crate) use self::moving::log_start_line;
 pub(crate) use self::removal::Removal;
 use super::isr_proposals::IsrProposals;
-use super::partition::flusher::{Flusher, SYNCS_AT_ONCE};
+use super::partition::flusher::{Flusher, MAX_ROUNDS};
 use super::partition::{Background, LogDirContext, LogPresence, Partition, PartitionConfig, Unopened};
 use crate::runtime::storage::appender::Appender;
 use crate::runtime::storage::log_dirs::{LogDir, LogDirs};
@@ -41,9 +42,8 @@ use crate::runtime::storage::writeback::Writeback;
 use logbus_log::files::TopicIds;
 use logbus_log::{Log, LogError, RecoverySpec};
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, TopicName, TopicPartition, Uuid};
-use logbus_state::metadata::{DirectoryId, MetadataUpdate};
+use logbus_state::metadata::DirectoryId;
 use logbus_state::partition::{Assignment, PartitionState};
-use logbus_state::transactions::{SyncedProducers, SyncedTopics};
 
 /// The partitions of one topic, by index. `None` where this broker has no replica.
 pub(crate) type TopicSlots = Vec<Option<Arc<Partition>>>;
@@ -78,8 +78,7 @@ pub struct Replicas {
     /// Replicas that are assigned to this broker and stay offline, because their log is missing or ambiguous.
     waiting: Mutex<HashSet<TopicPartition>>,
     leaderless: leaderless::Leaderless,
-    synced_topics: RwLock<Arc<SyncedTopics>>,
-    synced_producers: Mutex<SyncedProducers>,
+    synced: synced::SyncedReplicas,
     has_started: AtomicBool,
     deleted_dirs: Mutex<Vec<(TimestampMs, PathBuf)>>,
     /// Threads that are removing partitions whose logs were being opened. Each thread owns its partition's directory
@@ -117,7 +116,7 @@ impl Replicas {
         is_paced: bool,
     ) -> Arc<Replicas> {
         Replicas::with_flushers(broker_id, dirs, page_cache, |dir, replicas| {
-            Flusher::new(SYNCS_AT_ONCE, |_| {})
+            Flusher::new(dir.path(), MAX_ROUNDS)
                 .with_writeback(writeback_of(dir, replicas, is_paced))
                 .with_appender(Appender::for_current_runtime())
         })
@@ -175,8 +174,7 @@ impl Replicas {
                 has_unopened: AtomicBool::new(false),
                 waiting: Mutex::default(),
                 leaderless: leaderless::Leaderless::default(),
-                synced_topics: RwLock::default(),
-                synced_producers: Mutex::default(),
+                synced: synced::SyncedReplicas::default(),
                 has_started: AtomicBool::new(false),
                 deleted_dirs: Mutex::new(deleted_dirs),
                 removals: Mutex::default(),
@@ -243,21 +241,6 @@ impl Replicas {
     pub(crate) fn of_topic(&self, topic: &str) -> Vec<Arc<Partition>> {
         let index = self.index.read();
         index.by_name.get(topic).map(|(_, slots)| slots.iter().flatten().cloned().collect()).unwrap_or_default()
-    }
-
-    /// Tracks the topics whose transactions need a sync in the coordinators' logs.
-    pub(crate) fn update_synced_topics(&self, update: &MetadataUpdate) {
-        Arc::make_mut(&mut self.synced_topics.write()).apply(update);
-    }
-
-    /// Returns the topics with `flush.messages=1`, also those without a replica here.
-    pub(crate) fn synced_topics(&self) -> Arc<SyncedTopics> {
-        Arc::clone(&self.synced_topics.read())
-    }
-
-    /// Returns what this broker's replicas of `__transaction_state` have shown about their producers.
-    pub(crate) fn synced_producers(&self) -> &Mutex<SyncedProducers> {
-        &self.synced_producers
     }
 
     /// Syncs a log, and returns whether the records that it had at the call are durable. It blocks on the disk.
@@ -460,6 +443,7 @@ impl Replicas {
     /// while it waits for a controller, still counts as cleanly shut down (KIP-966).
     pub(crate) fn allow_writes(&self) {
         self.dirs.allow_writes(|dir, error| self.fail_dir(dir.path(), &error));
+        self.review_synced_replicas();
     }
 }
 
@@ -478,14 +462,6 @@ impl LogDirOwner for Replicas {
 
     fn cleaner_checkpoint(&self, dir: &Path, name: &TopicPartition) -> Offset {
         self.dirs.at(dir).map_or(Offset::ZERO, |dir| dir.checkpoints().lock().compacted.get(name))
-    }
-
-    fn synced_topics(&self) -> Arc<SyncedTopics> {
-        Replicas::synced_topics(self)
-    }
-
-    fn synced_producers(&self) -> &Mutex<SyncedProducers> {
-        Replicas::synced_producers(self)
     }
 
     fn disk_failed(&self, dir: &Path, cause: &LogError) {

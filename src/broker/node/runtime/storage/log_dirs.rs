@@ -18,7 +18,8 @@ use super::pending_maintenance::PartitionKey;
 use crate::runtime::monitoring::durations::Durations;
 use logbus_log::files::{
     DirKind, DirLock, MetaProperties, discard_unsynced_after_failure, free_space_for_startup, mark_starting,
-    read_clean_shutdown, read_fenced_brokers, record_disk_failure, take_clean_shutdown, write_fenced_brokers,
+    read_clean_shutdown, read_fenced_brokers, read_synced_replicas, record_disk_failure, take_clean_shutdown,
+    write_fenced_brokers,
 };
 use logbus_log::{FoundLog, LogError, RecoverySpec, scan_log_dir};
 use logbus_model::{BrokerId, Offset, TopicPartition, Uuid};
@@ -131,6 +132,7 @@ pub struct LogDir {
     partitions: AtomicUsize,
     checkpoints: Mutex<OffsetCheckpoints>,
     fenced_brokers: Mutex<BTreeMap<BrokerId, i64>>,
+    synced_replicas: Mutex<BTreeMap<PartitionKey, i64>>,
     /// Partition directories on disk that no local replica has claimed yet. They come from one directory listing, so a
     /// partition without a directory costs no disk access.
     unclaimed: Mutex<HashSet<TopicPartition>>,
@@ -148,7 +150,8 @@ pub struct LogDir {
 
 impl LogDir {
     fn open(path: &Path, meta: &MetaProperties, lock: DirLock) -> Result<LogDir, LogError> {
-        if discard_unsynced_after_failure(path)? {
+        let has_failed = discard_unsynced_after_failure(path)?;
+        if has_failed {
             warn!(dir = %path.display(), "the log directory failed in the previous run; verifying all records that were not synced");
         }
         let clean_epoch = read_clean_shutdown(path)?;
@@ -158,6 +161,13 @@ impl LogDir {
             warn!(%error, "ignoring the checkpoint of fenced brokers");
             BTreeMap::new()
         });
+        let mut synced_replicas = read_synced_replicas(path).unwrap_or_else(|error| {
+            warn!(%error, "ignoring the checkpoint of synced replicas");
+            BTreeMap::new()
+        });
+        if has_failed {
+            synced_replicas.clear();
+        }
         let mut missing: HashSet<_> = checkpoints.high_watermarks.partitions().cloned().collect();
         let mut unclaimed = HashSet::new();
         let mut futures = HashMap::new();
@@ -186,6 +196,7 @@ impl LogDir {
             partitions: AtomicUsize::new(0),
             checkpoints: Mutex::new(checkpoints),
             fenced_brokers: Mutex::new(fenced_brokers),
+            synced_replicas: Mutex::new(synced_replicas),
             unclaimed: Mutex::new(unclaimed),
             futures: Mutex::new(futures),
             cordoned: AtomicBool::new(false),
@@ -265,6 +276,12 @@ impl LogDir {
         write_fenced_brokers(&self.path, &epochs)?;
         *self.fenced_brokers.lock() = epochs;
         Ok(())
+    }
+
+    /// Returns the replicas that have synced every record that they acknowledged, each with the stored broker epoch. The
+    /// lock is never held during I/O.
+    pub(in crate::runtime) const fn synced_replicas(&self) -> &Mutex<BTreeMap<PartitionKey, i64>> {
+        &self.synced_replicas
     }
 
     /// Returns the free space status of its disk.
@@ -482,8 +499,13 @@ impl LogDirs {
         self.allows_writes.store(true, Ordering::Release);
     }
 
-    /// Compares the clean shutdown markers with the epoch and directories of the broker's previous registration.
+    /// Compares the clean shutdown markers and the synced replicas with the broker's previous registration.
     pub(in crate::runtime) fn compare_with_previous_run(&self, previous: Option<(i64, &[Uuid])>) {
+        for dir in &self.dirs {
+            // Any run in between may have acknowledged records without a sync, or on another copy of the directory.
+            dir.synced_replicas.lock().retain(|_, stored| previous.is_some_and(|(epoch, _)| epoch == *stored));
+        }
+
         let Some((epoch, dirs)) = previous else { return };
         for dir in &self.dirs {
             let Some(clean_epoch) = dir.clean_epoch.filter(|clean| (0..=epoch).contains(clean)) else { continue };

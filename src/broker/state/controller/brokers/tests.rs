@@ -216,6 +216,20 @@ fn the_last_leader_is_known_after_a_crash_of_all_nodes_in_any_start_order() {
 }
 
 #[test]
+fn a_silent_leader_loses_its_role_with_a_restarted_follower_only_if_the_whole_isr_is_silent() {
+    let (mut cluster, replicas) = after_a_controller_failover();
+    restart(&mut cluster, replicas[1]);
+    assert_eq!(leader(&cluster), -1);
+    heartbeat(&mut cluster, replicas[0], false, 2).unwrap();
+    assert_eq!(leader(&cluster), replicas[0]);
+
+    let (mut cluster, replicas) = after_a_controller_failover();
+    heartbeat(&mut cluster, replicas[2], false, 1).unwrap();
+    restart(&mut cluster, replicas[1]);
+    assert_eq!(leader(&cluster), replicas[0]);
+}
+
+#[test]
 fn an_in_sync_replica_that_survived_the_controller_leads_from_its_first_heartbeat() {
     for allows_unclean in ["false", "true"] {
         let (mut cluster, replicas) = after_a_controller_failover();

@@ -1,11 +1,10 @@
 //! When a partition without a leader gets one, and which.
 
-use super::is_known_complete;
 use super::logs::most_complete;
 use crate::controller::edits::TopicEdits;
 use crate::controller::elections::{Election, PartitionEdit, Target};
 use crate::controller::partitions::default_directory;
-use crate::metadata::{MetadataImage, PartitionImage, TopicImage};
+use crate::metadata::{MetadataImage, PartitionImage, RecoveryState, Replicas, TopicImage};
 use logbus_model::{BrokerId, PartitionId, TimestampMs};
 use logbus_wire::messages::describe_recoveries::{self, ReplicaRecovery};
 use logbus_wire::messages::replica_log_info::ReplicaLogInfo;
@@ -63,7 +62,7 @@ pub(super) struct PartitionRecovery<'a> {
     pub(super) last_return: Option<TimestampMs>,
 }
 
-impl PartitionRecovery<'_> {
+impl<'a> PartitionRecovery<'a> {
     /// Returns whether any replica meets a condition.
     pub(super) fn has(&self, condition: impl Fn(Replica<'_>) -> bool) -> bool {
         self.replicas.iter().any(|(_, replica)| condition(*replica))
@@ -71,11 +70,12 @@ impl PartitionRecovery<'_> {
 
     /// Returns the time until the controller elects a leader by itself, or `None` if it does not.
     ///
-    /// With `unclean.leader.election.enable`, it waits only for running brokers (the KIP's strategy Aggressive).
+    /// If a replica is complete, or with `unclean.leader.election.enable`, it waits only for running brokers (the KIP's
+    /// strategy Aggressive). Their logs show it if a disk has lost synced records.
     /// Otherwise it waits without a limit for the ISR, the ELR and the last known leader, and for a limited time for the
     /// other replicas (Balanced).
     pub(super) fn remaining_ms(&self, edits: &TopicEdits, timeout_ms: i64, now: TimestampMs) -> Option<i64> {
-        let is_aggressive = edits.allows_unclean();
+        let is_aggressive = edits.allows_unclean() || self.complete_replica().is_some();
         let may_elect =
             if is_aggressive { self.has(|replica| replica.has_responded()) } else { self.is_left_to_last_leader() };
         if !may_elect {
@@ -93,7 +93,26 @@ impl PartitionRecovery<'_> {
     /// Returns the record that elects the most complete of the replicas that have reported. Without reports to compare,
     /// Kafka's order applies: the last known leader, and then the assignment.
     pub(super) fn elect(&self, edits: &TopicEdits) -> Option<PartitionChangeRecord> {
-        self.elect_with(edits, is_known_complete)
+        self.elect_with(edits, PartitionImage::is_known_complete)
+    }
+
+    /// Returns the replica with the longest log among those that have proven to have every committed record.
+    fn complete_replica(&self) -> Option<BrokerId> {
+        let complete = |(id, replica): &(BrokerId, Replica<'a>)| match *replica {
+            Replica::Reported(log) if log.is_complete => Some((*id, log)),
+            _ => None,
+        };
+        most_complete(&Vec::from_iter(self.replicas.iter().filter_map(complete)), None)
+    }
+
+    /// Returns the record that elects a complete replica like a member of the ELR.
+    fn elect_cleanly(&self, edits: &TopicEdits, leader: BrokerId) -> Option<PartitionChangeRecord> {
+        let acceptable = |_: &PartitionImage, id: BrokerId| id == leader;
+        // Without ELR, the last member of the ISR can only win this type of election after a crash.
+        let edit = PartitionEdit { election: Election::Unclean, ..edits.edit(self.index, self.partition, &acceptable) };
+        let isr = Replicas::from([leader]);
+        edit.change(Target { isr, recovery: RecoveryState::Recovered, ..Target::of(self.partition) })
+            .filter(|record| record.leader >= 0)
     }
 
     /// `may_be_silent` returns whether a replica can lead although others have reported and it has not.
@@ -102,6 +121,10 @@ impl PartitionRecovery<'_> {
         edits: &TopicEdits,
         may_be_silent: fn(&PartitionImage, BrokerId) -> bool,
     ) -> Option<PartitionChangeRecord> {
+        if let Some(leader) = self.complete_replica() {
+            return self.elect_cleanly(edits, leader);
+        }
+
         let logs = Vec::from_iter(self.replicas.iter().filter_map(|(id, replica)| Some((*id, replica.log()?))));
         let best = most_complete(&logs, self.partition.last_known_leader()).filter(|_| self.can_compare_logs());
         let has_responses = self.has(|replica| replica.has_responded());
@@ -146,13 +169,14 @@ impl PartitionRecovery<'_> {
             candidate: self.elect_with(edits, |_, _| false).map_or(-1, |record| record.leader),
             remaining_ms: self.remaining_ms(edits, timeout_ms, now).unwrap_or(-1),
             replicas: self.replicas.iter().map(describe).collect(),
+            is_candidate_complete: self.complete_replica().is_some(),
         }
     }
 
     /// Returns whether Kafka would elect the last known leader now, although unclean elections are disabled.
     fn is_left_to_last_leader(&self) -> bool {
         let last_leader = self.partition.last_known_leader().and_then(|id| self.replica(id));
-        let has_complete_replica = self.replicas.iter().any(|(id, _)| is_known_complete(self.partition, *id));
+        let has_complete_replica = self.replicas.iter().any(|(id, _)| self.partition.is_known_complete(*id));
         !has_complete_replica && last_leader.is_some_and(Replica::has_responded)
     }
 

@@ -15,6 +15,8 @@ struct Outage {
     now: TimestampMs,
     /// The end offset of each running broker's log, or `None` if it cannot report it.
     running: BTreeMap<i32, Option<i64>>,
+    /// The brokers that report their logs as complete.
+    complete: Vec<i32>,
 }
 
 impl Outage {
@@ -42,7 +44,7 @@ impl Outage {
             cluster.apply(&records);
         }
         let manager = UncleanRecoveryManager::new(TIMEOUT_MS);
-        Outage { cluster, manager, now: TimestampMs(0), running: BTreeMap::new() }
+        Outage { cluster, manager, now: TimestampMs(0), running: BTreeMap::new(), complete: Vec::new() }
     }
 
     fn allow_unclean_elections(&mut self) {
@@ -85,7 +87,8 @@ impl Outage {
     fn pass(&mut self, ms: i64) -> i32 {
         self.now = self.now + ms;
         for (id, end) in self.running.clone() {
-            self.heartbeat(id, end.map(|end| vec![self.log(end)]));
+            let is_complete = self.complete.contains(&id);
+            self.heartbeat(id, end.map(|end| vec![ReplicaLogInfo { is_complete, ..self.log(end) }]));
         }
         self.partition().leader.get()
     }
@@ -142,6 +145,40 @@ fn the_longest_replica_leads_in_any_start_order_with_and_without_elr() {
             assert_eq!(outage.partition().recovery, RecoveryState::Recovering);
         }
     }
+}
+
+#[test]
+fn a_complete_replica_is_elected_cleanly_without_the_brokers_that_are_down() {
+    for (elr_level, id) in [(0, 1), (0, 2), (1, 1), (1, 2)] {
+        let mut outage = Outage::at_elr_level(elr_level);
+        outage.complete = vec![id];
+        assert_eq!(outage.start(id, Some(100)), id);
+
+        let partition = outage.partition();
+        assert_eq!((partition.isr.as_slice(), partition.recovery), (&[BrokerId(id)][..], RecoveryState::Recovered));
+        assert_eq!(partition.elr(), if elr_level == 1 { vec![BrokerId(3 - id)] } else { Vec::new() });
+    }
+}
+
+#[test]
+fn a_complete_replica_waits_for_a_running_one_whose_log_may_be_longer() {
+    let mut outage = Outage::new();
+    outage.complete = vec![1, 2];
+    outage.register(2);
+    assert_eq!(outage.start(1, Some(100)), -1);
+
+    let described = outage.manager.describe(&outage.cluster.ctx(), outage.now).remove(0);
+    assert_eq!((described.candidate, described.is_candidate_complete), (1, true));
+
+    outage.running.insert(2, Some(200));
+    assert_eq!(outage.pass(0), 2);
+}
+
+#[test]
+fn a_longer_log_without_proof_does_not_replace_a_complete_one() {
+    let mut outage = Outage::new();
+    outage.complete = vec![2];
+    assert_eq!([outage.start(3, Some(200)), outage.start(2, Some(100))], [-1, 2]);
 }
 
 #[test]

@@ -30,7 +30,10 @@ impl EventLoop {
         let ctx = Context { image: &active.tip, rules: &*active.rules, defaults: active.settings.defaults };
         let records = active.recovery.recover(&ctx, &active.sessions, TimestampMs::steady());
         if !records.is_empty() {
-            tracing::info!(partitions = records.len(), "unclean recovery elected the most complete replicas");
+            tracing::info!(
+                partitions = records.len(),
+                "compared the logs of partitions without a leader, and elected the most complete replicas"
+            );
             self.process_own(|_| Decision { records, answer: () });
         }
     }

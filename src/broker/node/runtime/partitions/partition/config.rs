@@ -41,6 +41,11 @@ impl PartitionConfig {
         IsrRules { min_insync: self.min_insync, max_lag_ms: self.max_lag_ms }
     }
 
+    /// Returns whether a record is synced before it counts towards the high watermark.
+    pub(crate) fn syncs_every_append(&self) -> bool {
+        self.log.flush_messages == Some(1)
+    }
+
     /// Resolves a topic's config on top of the broker's.
     pub(crate) fn from_topic(topic: &TopicConfig, broker: &BrokerConfig) -> PartitionConfig {
         let positive = |n: i64| (n >= 0).then_some(n);

@@ -12,7 +12,7 @@ use logbus_wire::messages::replica_log_info::ReplicaLogInfo;
 
 impl Partition {
     /// Returns the log's end offset and its latest leader epochs, without waiting. For a log that did not open, it
-    /// describes the valid prefix.
+    /// describes the valid prefix. `is_complete` means only that the log shows no loss.
     ///
     /// # Errors
     /// KAFKA_STORAGE_ERROR if the replica is offline, and REPLICA_NOT_AVAILABLE while the log is being recovered or locked.
@@ -39,6 +39,8 @@ impl Partition {
             info.is_corrupt = true;
             info.valid_end_offset = damaged_segment.get();
         }
+        let is_short = log.is_some_and(|log| log.committed_to().is_some() || log.lost_end() > log.end_offset());
+        info.is_complete = !info.is_corrupt && !is_short;
         Ok(info)
     }
 

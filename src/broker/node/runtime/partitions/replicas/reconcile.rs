@@ -21,6 +21,10 @@ impl Replicas {
     /// Removes the logs that no replica of this broker will claim, and leaves at most one for each that will. Call it
     /// before the first partition is placed.
     pub(crate) fn reconcile(&self, metadata: Reconciliation<'_>) {
+        if let Some(registration) = metadata.image.broker(self.broker_id) {
+            self.synced.broker_epoch.get_or_init(|| registration.epoch);
+        }
+
         let online = || self.dirs.iter().filter(|dir| !dir.is_offline());
         let linked = self.ignore_aliases(metadata);
         let strays: HashSet<_> = self.dirs.iter().flat_map(LogDir::strays).map(|stray| &stray.partition).collect();

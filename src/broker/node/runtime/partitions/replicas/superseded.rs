@@ -18,11 +18,13 @@ use logbus_state::replication::ReplicaKey;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Replicas {
-    /// Keeps the checkpoints current until the broker shuts down. It blocks on the disks, so it needs a thread.
-    pub(crate) fn supersede_fenced_brokers(&self, metadata: &MetadataCache) {
+    /// Keeps the checkpoints of fenced brokers and synced replicas current until the broker shuts down. It blocks on the
+    /// disks, so it needs a thread.
+    pub(crate) fn checkpoint_for_elections(&self, metadata: &MetadataCache) {
         while self.maintenance.wait_for_broker_change(RETRY_INTERVAL) {
             // Until then, the image may be an old one.
             if self.dirs.allows_writes() {
+                self.checkpoint_synced_replicas();
                 self.checkpoint_fenced_brokers(&metadata.image());
             }
         }

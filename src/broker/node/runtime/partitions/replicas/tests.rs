@@ -495,3 +495,5 @@ fn clean_shutdown_requires_all_directories() {
     std::fs::rename(root.path().join("b"), root.path().join("away")).unwrap();
     assert_eq!(open_two(root.path(), &["a"]).dirs().clean_epoch(), -1);
 }
+
+mod synced;
