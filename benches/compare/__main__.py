@@ -28,6 +28,7 @@ BENCHMARKS = {
     "recovery": ("scenarios.recovery", "Two logbus binaries: the time until all partitions are writable after a crash"),
     "round-trips": ("scenarios.round_trips", "The round trips and bytes of each command, 80 ms from its cluster"),
     "schemas": ("scenarios.schemas", "Avro decoding, key search and loading a registry"),
+    "slow-syncs": ("scenarios.slow_syncs", "One write to each of 1,000 partitions, on a disk with slow syncs"),
     "sql": ("scenarios.sql", "The speed and memory of `logbus sql`"),
     "tiering": ("scenarios.tiering", "Remote reads, and a new replica of a tiered partition"),
     "tls": ("scenarios.tls", "The cost of TLS on one node"),

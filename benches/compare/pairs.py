@@ -2,12 +2,11 @@
 
     benches/run pairs kafka target/release/logbus --rows secured-java
     benches/run pairs floor old/logbus new/logbus --rows produce-1k --pairs 12
-    benches/run pairs floor kafka target/release/logbus target/release/logbus --rows replicated-synced
+    benches/run pairs target/release/logbus,log.flush.interval.messages=9223372036854775807 target/release/logbus
 
 All contestants keep running, and are loaded in the order A B B A. The table compares the last one with each of the
 others: the median ratio of adjacent runs, and its 95% confidence interval. A difference is sure if the interval does
 not include 1. CPU time is that of the broker processes. A JVM first runs each row's load until it is warm (warm_up.py).
-In the synced rows of three nodes, only the last contestant gets `log.flush.interval.messages=1`.
 A row that fails does not stop the others, and makes the exit code 1.
 """
 
@@ -39,7 +38,6 @@ from tests.harness.paths import KAFKA_JARS
 
 ROWS = ONE_NODE_ROWS + COST_ROWS + STARTUP_ROWS + SERVICES_ROWS + REPLICATED_ROWS
 CLIENT_WARM_UP_SECONDS = 20
-SYNC_CONFIG = "log.flush.interval.messages"
 TOPIC_NUMBERS = itertools.count()
 
 
@@ -63,13 +61,6 @@ def created(row: Row, by: Clients, side: brokers.Broker, topic: str) -> Iterator
     if row.finish:
         row.finish(by, side, topic)
     remove(side, topic)
-
-
-@contextlib.contextmanager
-def syncing_every_record(side: brokers.Broker) -> Iterator[None]:
-    side.tool("configs", "set", "--all-brokers", f"{SYNC_CONFIG}=1")
-    yield
-    side.tool("configs", "unset", "--all-brokers", SYNC_CONFIG)
 
 
 def run(row: Row, measure: Measure, by: Clients, side: brokers.Broker) -> Readings:
@@ -110,8 +101,6 @@ def warmed_up(row: Row, measure: Measure, by: Clients, side: brokers.Broker) -> 
 def compare(row: Row, by: Clients, sides: list[brokers.Broker], pairs: int) -> list[Result]:
     """Returns the result of each side."""
     with contextlib.ExitStack() as stack:
-        if row.is_synced:
-            stack.enter_context(syncing_every_record(sides[-1]))
         for side in sides if row.prepare else []:
             stack.enter_context(created(row, by, side, row.name))
 

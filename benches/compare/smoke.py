@@ -12,6 +12,7 @@ import tempfile
 from benches.compare import instructions
 from benches.compare.support import artifacts, brokers, clients, probes
 from benches.compare.support.paired import rounded
+from tests.harness.configs import UNSYNCED_BROKER
 
 # Figure, which way is better, and the ratio to the null broker that no sound build is on the wrong side of in every
 # round. Times are shown and bind nothing: on a busy machine they are the machine's.
@@ -59,7 +60,7 @@ def ratios(tools, rounds):
         order = (brokers.Logbus, brokers.NullBroker)
         for contestant in order if number_of_round % 2 == 0 else order[::-1]:
             probes.prewarm(300 * probes.MIB)
-            with tempfile.TemporaryDirectory(prefix="logbus-bench-") as directory, contestant(tools, directory) as broker:
+            with tempfile.TemporaryDirectory(prefix="logbus-bench-") as directory, contestant(tools, directory, UNSYNCED_BROKER) as broker:
                 read[broker.name] = readings(broker, light)
         for name, values in found.items():
             values.append(read["logbus"][name] / max(read["null"][name], 1e-9))

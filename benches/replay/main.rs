@@ -141,6 +141,8 @@ async fn start(directory: &Path) -> Server {
     // The replayed followers send only one heartbeat.
     properties.set("broker.session.timeout.ms", "600000");
     properties.set("logbus.admin.listener", "");
+    // The counts are those of the request path. A sync would add a handover, whose cost depends on the timing.
+    properties.set("log.flush.interval.messages", &i64::MAX.to_string());
     let (config, _) = BrokerConfig::from_properties(&properties).expect("a valid config");
     format_if_new(&config).expect("a fresh directory");
     Server::start(config).await.expect("a broker")

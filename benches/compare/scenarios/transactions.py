@@ -1,6 +1,6 @@
 """What transactions cost, on logbus and on Apache Kafka: both stand side by side and are loaded in turn.
 
-    benches/run transactions [--rounds 5] [--seconds 10] [--baseline OLD] [--synced-coordinator]
+    benches/run transactions [--rounds 5] [--seconds 10] [--baseline OLD]
 
 A round writes records of 1 KB as fast as it goes, without transactions and in transactions of 100 ms, to each broker;
 idempotent, acks=all, by librdkafka. Commits are timed at a rate that both can keep, 20 MB/s, and after their records are
@@ -118,7 +118,6 @@ def main() -> int:
     parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, help="the binary")
     parser.add_argument("--jars", default=KAFKA_JARS, help="Apache Kafka's")
     parser.add_argument("--baseline", help="another logbus binary, which takes the place of Apache Kafka")
-    parser.add_argument("--synced-coordinator", action="store_true", help="sync all of logbus's __transaction_state")
     given = parser.parse_args()
     tools = brokers.Tools(given.logbus, given.jars)
     peer_kind = brokers.Logbus if given.baseline else brokers.Kafka
@@ -134,8 +133,6 @@ def main() -> int:
         for node in nodes:
             node.create("warm", 6)
             load(node.address, "warm", given.seconds, True)
-        if given.synced_coordinator:
-            logbus.tool("configs", "set", "--topic", "__transaction_state", "flush.messages=1")
         rounds = []
         for number in range(given.rounds):
             rounds.append(one_round(nodes, number, given.seconds))

@@ -6,7 +6,6 @@ import tempfile
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 
 from benches.compare.support import brokers, machine, synced_floor
 from benches.compare.support.deployments import Deployment
@@ -59,7 +58,7 @@ def with_defaults(size: int, count: int) -> Measure:
     return measure
 
 
-def synced(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
+def defaults_or_floor(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     """The Java producer's defaults. In the floor, each sync of each replica covers all requests in flight."""
     if not isinstance(cluster, brokers.Floor):
         return with_defaults(SIZE, DEFAULTS_RECORDS)(by, cluster, topic)
@@ -188,15 +187,13 @@ def row(name: str, title: str, measure: Measure, deployment: Deployment) -> Row:
 PLAINTEXT, SASL_SSL = Deployment.THREE_NODES, Deployment.THREE_NODES_SASL_SSL
 REPLICATED_ROWS = [
     row("replicated-java", "three nodes, Java client", java_produce, PLAINTEXT),
-    row("replicated-defaults", "three nodes, the Java producer's defaults", with_defaults(SIZE, DEFAULTS_RECORDS), PLAINTEXT),
-    replace(row("replicated-synced", "three nodes, those defaults, synced", synced, PLAINTEXT), is_synced=True),
+    row("replicated-defaults", "three nodes, the Java producer's defaults", defaults_or_floor, PLAINTEXT),
     Row(
-        "replicated-synced-30",
-        "three nodes, those defaults, synced, 30 partitions",
+        "replicated-defaults-300",
+        "three nodes, those defaults, 300 partitions",
         with_defaults(SIZE, DEFAULTS_RECORDS),
-        partitions=30,
+        partitions=300,
         deployment=PLAINTEXT,
-        is_synced=True,
     ),
     row("replicated-100", "three nodes, those defaults and 100 B", with_defaults(100, 1_000_000), PLAINTEXT),
     row("replicated-light", "three nodes, `logbus bench`", light_produce(), PLAINTEXT),

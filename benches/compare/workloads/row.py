@@ -54,8 +54,6 @@ class Row:
     long_run: Measure | None = None
     # False if the row measures a start, or a process other than the broker.
     warms_up: bool = True
-    # Whether the last contestant syncs every record during this row. The others keep their configs.
-    is_synced: bool = False
 
 
 def settle(writes: int) -> None:

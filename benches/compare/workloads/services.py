@@ -48,7 +48,7 @@ def at_fixed_rate(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     }
 
 
-def synced(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
+def fixed_rate_or_floor(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     """The fixed rate. In the floor, each replica has a file for each partition, and syncs each record."""
     if not isinstance(cluster, brokers.Floor):
         return at_fixed_rate(by, cluster, topic)
@@ -60,6 +60,8 @@ def synced(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
 
 def highest_rate(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     """Raises the rate until the p99 is too high, and then bisects."""
+    if isinstance(cluster, brokers.Floor):
+        return {}
 
     def keeps_up(rate: float) -> bool:
         # One pause of a JVM, which may be the client's, must not end the search.
@@ -123,12 +125,11 @@ def row(name: str, title: str, partitions: int) -> Row:
         by.java.start_services(cluster, topics(topic))
 
     each = partitions // SERVICES
-    return Row(name, title, at_fixed_rate, start, each, deployment=Deployment.THREE_NODES, finish=stop)
+    return Row(name, title, fixed_rate_or_floor, start, each, deployment=Deployment.THREE_NODES, finish=stop)
 
 
 SERVICES_ROWS = [
     replace(row("services", "20 services, 600 partitions", PARTITIONS), long_run=highest_rate),
-    replace(row("services-synced", "20 services, synced", PARTITIONS), measure=synced, is_synced=True),
     row("services-6000", "20 services, 6,000 partitions", 6000),
     with_backlog(row("services-catch-up", "20 services beside a cold read", PARTITIONS)),
 ]

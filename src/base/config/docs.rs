@@ -11,8 +11,8 @@ const INTRODUCTION: &str = "\
 
 This page is generated from `src/base/config/table`; do not edit it.
 
-Names, types and defaults match Apache Kafka 4.4. logbus adds `log.cache.bytes`, `log.retention.disk.usage.percent` and
-the settings that start with `logbus.`.
+Names and types match Apache Kafka 4.4, and so do the defaults, except for the flush and replication configs. logbus adds
+`log.cache.bytes`, `log.retention.disk.usage.percent` and the settings that start with `logbus.`.
 
 Without a config file, or with one that does not set `process.roles`, logbus runs as a single node with `node.id=1`,
 `process.roles=broker,controller`, `listeners=PLAINTEXT://127.0.0.1:9092`, `log.dirs=./logbus-data` and a replication

@@ -223,7 +223,7 @@ mod tests {
         assert_eq!(topic.cleanup_policy, CleanupPolicy { delete: true, compact: false });
         assert_eq!(topic.compression, TopicCompression::Producer);
         assert_eq!(topic.timestamp_type, TimestampType::CreateTime);
-        assert_eq!((topic.flush_messages, topic.flush_ms), (i64::MAX, i64::MAX));
+        assert_eq!((topic.flush_messages, topic.flush_ms), (1, i64::MAX));
         assert_eq!(topic.segment_ms, 604_800_000);
     }
 

@@ -60,6 +60,8 @@ pub struct PartitionFetchParams {
     pub current_leader_epoch: i32,
     /// Offset to read from.
     pub fetch_offset: i64,
+    /// The end of a follower's synced records if it fetches ahead of them, or -1.
+    pub synced_offset: i64,
     /// Epoch of the last record the client has (KIP-595), or -1.
     pub last_fetched_epoch: i32,
     /// The follower's log start offset, or -1.

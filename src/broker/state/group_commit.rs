@@ -1,11 +1,12 @@
-//! Group commit for `flush.messages`: tracks which appends wait for an fsync, which sync covers them, and how far the
-//! leader's log counts towards the high watermark meanwhile. This module does no I/O or locking.
+//! Group commit for `flush.messages`: tracks which appends wait for an fsync, which sync covers them, and how far a
+//! replica's log counts towards the high watermark meanwhile. This module does no I/O or locking.
 //!
 //! A log has at most one sync in progress. It covers the appends made before it began. Later appends wait for the next
 //! sync, which covers them all.
 //!
 //! An acknowledged producer usually sends again immediately, so the next sync lingers for those appends, at most as
-//! long as the last sync took. Otherwise half of the producers would always wait for the other half's sync.
+//! long as the last commit took. Otherwise half of the requests in flight would always wait for the other half's sync.
+//! The followers get the appends together too, so that they also need only one sync.
 
 use std::time::{Duration, Instant};
 
@@ -23,8 +24,19 @@ struct PendingRange {
     end: Offset,
     /// Bytes that become visible to consumers when the range is synced.
     bytes: usize,
-    /// Number of waiting appends.
+    /// Number of waiting appends of producers and coordinators.
     appends: u32,
+}
+
+impl PendingRange {
+    const fn followed_by(self, later: PendingRange) -> PendingRange {
+        PendingRange {
+            first: self.first,
+            end: later.end,
+            bytes: self.bytes + later.bytes,
+            appends: self.appends + later.appends,
+        }
+    }
 }
 
 /// An append that was just made.
@@ -36,21 +48,21 @@ pub struct Append {
     pub end: Offset,
     /// Size in bytes.
     pub bytes: usize,
+    /// Number of earlier appends that have not been acknowledged yet.
+    pub unacknowledged: u32,
 }
 
 /// The appends that a completed sync made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Covered {
-    /// Every append that ends at or below this offset is durable. `None` if no append was waiting.
-    pub up_to: Option<Offset>,
+    /// Every append that ends at or below this offset is durable.
+    pub up_to: Offset,
     /// Bytes that become visible to consumers.
     pub bytes: usize,
-    /// Whether more appends arrived during the sync, so the log must be queued for the flusher again. Reported once.
-    pub again: bool,
 }
 
 /// The appends of one partition that are acknowledged only once durable. It is a single null pointer until the first
-/// sync, because most partitions of a large broker are never synced this way.
+/// append, because many partitions of a large broker are idle.
 #[derive(Clone, Debug, Default)]
 pub struct GroupCommit {
     commits: Option<Box<Commits>>,
@@ -62,36 +74,51 @@ struct Commits {
     waiting: Option<PendingRange>,
     /// Appends covered by the sync in progress.
     syncing: Option<PendingRange>,
-    /// Whether a flusher was notified of `waiting`, or a running sync will report it on completion.
-    announced: bool,
+    stage: Stage,
+    /// Whether the followers have not been notified of the last append.
+    holds_back_followers: bool,
     /// End offset of the last append that requested a sync. `flush.messages` counts from here.
     sync_requested_at: Offset,
     linger: Linger,
 }
 
+/// The place of a log in its flusher.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Idle,
+    /// The log is queued, and waits for the expected appends until this time.
+    Lingering(Instant),
+    /// The log is queued for the next round.
+    Ready,
+    Syncing,
+}
+
 /// State for delaying the next sync until the expected appends arrive.
 #[derive(Clone, Copy, Debug, Default)]
 struct Linger {
-    /// Start time of the last sync.
-    sync_started: Option<Instant>,
-    /// Linger deadline.
-    until: Option<Instant>,
-    /// Number of appends that the last sync covered, plus those that arrived during it.
+    /// Number of appends that the next sync waits for.
     expected: u32,
-    /// Whether a flusher is lingering.
-    is_active: bool,
+    /// The highest number of unacknowledged appends since the last sync began.
+    peak: u32,
+    /// The end offset and the start time of a sync whose appends are not committed yet.
+    committing: Option<(Offset, Instant)>,
+    /// The time from the start of a sync to the commit of its appends.
+    commit_time: Duration,
+    /// The time of the last sync or commit.
+    last_progress: Option<Instant>,
     /// Number of syncs that will skip lingering.
     backoff_syncs: u8,
 }
 
-/// The notification that an append requires.
+/// The notification that a log's flusher needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Announcement {
-    /// None is needed, or it was already sent.
-    Nobody,
-    /// Queue the log for a flusher.
-    Flusher,
-    /// Wake the lingering flusher, because the last expected append has arrived.
+    /// Queue the log for the next round.
+    Ready,
+    /// Queue the log, but let it wait for more appends until this time.
+    Linger(Instant),
+    /// Stop waiting, because the last expected append has arrived.
     Gathered,
 }
 
@@ -100,7 +127,7 @@ impl GroupCommit {
         self.commits.get_or_insert_default()
     }
 
-    /// Returns the offset up to which the leader's log counts towards the high watermark. It stops at the first append
+    /// Returns the offset up to which the log counts towards the high watermark. It stops at the first append
     /// that must be durable and is not yet.
     pub fn counted_end(&self, log_end: Offset) -> Offset {
         let first = self.commits.as_ref().and_then(|commits| commits.syncing.or(commits.waiting));
@@ -112,14 +139,10 @@ impl GroupCommit {
     pub fn appended(&mut self, append: Append, durable: Offset, every: Option<u64>) -> bool {
         if let Some(every) = every {
             let commits = self.get_or_init();
-            let unsynced = u64::try_from(append.end - commits.sync_requested_at.max(durable)).unwrap_or(0);
-            if unsynced >= every {
-                commits.sync_requested_at = append.end;
-                let empty = PendingRange { first: append.first, end: append.end, bytes: 0, appends: 0 };
-                let range = commits.waiting.get_or_insert(empty);
-                range.end = append.end;
-                range.bytes += append.bytes;
-                range.appends += 1;
+            let range = PendingRange { first: append.first, end: append.end, bytes: append.bytes, appends: 1 };
+            if commits.request_sync(range, durable, every) {
+                let unsynced = [commits.syncing, commits.waiting].iter().flatten().map(|range| range.appends).sum();
+                commits.linger.peak = commits.linger.peak.max(append.unacknowledged + 1).max(unsynced);
                 return true;
             }
         }
@@ -133,71 +156,108 @@ impl GroupCommit {
         false
     }
 
+    /// Records that the log ends at `end`, with records from another replica. If a sync is due, none of the records
+    /// since the last one count until it ends.
+    pub fn replicated(&mut self, end: Offset, durable: Offset, every: Option<u64>) {
+        let Some(every) = every.filter(|_| durable < end) else { return };
+        let commits = self.get_or_init();
+
+        let range = PendingRange { first: commits.sync_requested_at.max(durable), end, bytes: 0, appends: 0 };
+        if commits.request_sync(range, durable, every) {
+            commits.linger = Linger::default();
+        }
+    }
+
     /// Returns whether records already in the log are still waiting for a sync. Used for producer retries.
     pub fn is_waiting(&self, first: Offset, end: Offset) -> bool {
         let ranges = self.commits.iter().flat_map(|commits| [commits.waiting, commits.syncing]);
         ranges.flatten().any(|range| range.first < end && first < range.end)
     }
 
-    /// Returns the notification needed for the last append. A log is queued for a flusher once, and the running or
-    /// queued sync handles later appends.
-    pub fn announce(&mut self) -> Announcement {
-        let Some(commits) = &mut self.commits else { return Announcement::Nobody };
-        if commits.linger.is_active && commits.missing_appends() == 0 {
-            commits.linger.is_active = false;
-            return Announcement::Gathered;
-        }
-        if commits.waiting.is_some() && !std::mem::replace(&mut commits.announced, true) {
-            return Announcement::Flusher;
-        }
-        Announcement::Nobody
+    /// Returns whether the followers should hear of the last append only later, together with the expected ones.
+    pub fn hold_back_followers(&mut self) -> bool {
+        let Some(commits) = &mut self.commits else { return false };
+        commits.holds_back_followers = commits.stage != Stage::Ready && commits.expects_more();
+        commits.holds_back_followers
     }
 
-    /// Returns the time until which the next sync should linger for more appends, or `None` if it should start.
-    pub fn linger_until(&mut self, now: Instant) -> Option<Instant> {
-        let commits = self.get_or_init();
-        let missing = commits.missing_appends();
-        let linger = &mut commits.linger;
-        let was_active = std::mem::take(&mut linger.is_active);
-        if linger.backoff_syncs > 0 || missing == 0 {
-            return None;
-        }
-
-        let until = linger.until?;
-        if now < until {
-            linger.is_active = true;
-            return Some(until);
-        }
-
-        // The time is up. Lingering was a waste if many of the appends did not come.
-        if was_active && missing > linger.expected / 4 {
-            linger.backoff_syncs = LINGER_BACKOFF_SYNCS;
-        }
-        None
+    /// Returns whether the followers must now hear of the appends that were held back.
+    pub fn release_followers(&mut self) -> bool {
+        let Some(commits) = &mut self.commits else { return false };
+        let is_gathering = commits.stage != Stage::Ready && commits.expects_more();
+        !is_gathering && std::mem::take(&mut commits.holds_back_followers)
     }
 
-    /// Starts a sync, which covers everything now in the log.
+    /// Returns whether any append waits for a sync that has not begun.
+    pub fn has_waiting_appends(&self) -> bool {
+        self.commits.as_ref().is_some_and(|commits| commits.waiting.is_some())
+    }
+
+    /// Returns the notification that the waiting appends need. A log is queued once, and the end of a running sync
+    /// announces the appends that have arrived during it.
+    pub fn announce(&mut self, now: Instant) -> Option<Announcement> {
+        let commits = self.commits.as_mut().filter(|commits| commits.waiting.is_some())?;
+        let linger = commits.linger;
+
+        // Appends that come long after the last commit are no reaction to it.
+        let is_prompt = linger.last_progress.is_some_and(|time| now <= time + MAX_LINGER);
+        let until = now + linger.commit_time.min(MAX_LINGER);
+
+        let (stage, announcement) = match commits.stage {
+            Stage::Idle if is_prompt && commits.expects_more() => {
+                (Stage::Lingering(until), Announcement::Linger(until))
+            }
+            Stage::Idle => (Stage::Ready, Announcement::Ready),
+            Stage::Lingering(_) if !commits.expects_more() => (Stage::Ready, Announcement::Gathered),
+            Stage::Lingering(_) | Stage::Ready | Stage::Syncing => return None,
+        };
+        commits.stage = stage;
+        Some(announcement)
+    }
+
+    /// Starts a sync, which covers everything now in the log. It replaces one that was begun and never made.
     pub fn sync_begins(&mut self, now: Instant) {
-        let commits = self.get_or_init();
-        commits.syncing = commits.waiting.take();
-        commits.announced = true;
-        commits.linger.sync_started = Some(now);
+        let Some(commits) = &mut self.commits else { return };
+
+        // Lingering was a waste if many of the appends did not come.
+        let has_timed_out = matches!(commits.stage, Stage::Lingering(until) if now >= until);
+        let is_wasted = has_timed_out && commits.missing_appends() > commits.linger.expected / 4;
+        commits.stage = Stage::Syncing;
+
+        let Some(waiting) = commits.waiting.take() else { return };
+        commits.syncing = Some(commits.syncing.map_or(waiting, |earlier| earlier.followed_by(waiting)));
+
+        let linger = &mut commits.linger;
+        linger.backoff_syncs = if is_wasted { LINGER_BACKOFF_SYNCS } else { linger.backoff_syncs.saturating_sub(1) };
+        linger.expected = std::mem::take(&mut linger.peak);
+        if waiting.appends > 0 {
+            linger.committing.get_or_insert((waiting.end, now));
+        }
     }
 
-    /// Completes a successful sync. After a failed sync no method is called again, so its appends stay invisible and
-    /// unacknowledged.
-    pub fn sync_succeeded(&mut self, now: Instant) -> Covered {
-        let commits = self.get_or_init();
-        let covered = commits.syncing.take();
-        commits.announced = commits.waiting.is_some();
+    /// Completes a successful sync, and returns the appends that waited for it. Call [`GroupCommit::announce`] next. After
+    /// a failed sync no method is called again, so its appends stay invisible and unacknowledged.
+    pub fn sync_succeeded(&mut self, now: Instant) -> Option<Covered> {
+        let commits = self.commits.as_mut()?;
+        commits.stage = Stage::Idle;
+        commits.linger.expected = commits.linger.expected.max(commits.linger.peak);
+        commits.linger.last_progress = Some(now);
 
-        let expected_appends = [covered, commits.waiting].iter().flatten().map(|range| range.appends).sum();
-        commits.linger.on_sync_completed(now, expected_appends);
+        commits.syncing.take().map(|range| Covered { up_to: range.end, bytes: range.bytes })
+    }
 
-        Covered {
-            up_to: covered.map(|range| range.end),
-            bytes: covered.map_or(0, |range| range.bytes),
-            again: commits.announced,
+    /// Returns whether [`GroupCommit::committed`] needs to know of this high watermark.
+    pub fn awaits_commit(&self, high_watermark: Offset) -> bool {
+        let committing = self.commits.as_ref().and_then(|commits| commits.linger.committing);
+        committing.is_some_and(|(end, _)| end <= high_watermark)
+    }
+
+    /// Records that all in-sync replicas have the appends of an earlier sync.
+    pub fn committed(&mut self, now: Instant) {
+        let linger = &mut self.get_or_init().linger;
+        if let Some((_, started)) = linger.committing.take() {
+            linger.commit_time = now.saturating_duration_since(started);
+            linger.last_progress = Some(now);
         }
     }
 
@@ -205,6 +265,7 @@ impl GroupCommit {
     pub fn truncated(&mut self, end: Offset) {
         let Some(commits) = &mut self.commits else { return };
         commits.sync_requested_at = commits.sync_requested_at.min(end);
+        commits.linger = Linger::default();
         for pending in [&mut commits.waiting, &mut commits.syncing] {
             *pending = match *pending {
                 Some(range) if range.first < end => Some(PendingRange { end: range.end.min(end), ..range }),
@@ -215,17 +276,25 @@ impl GroupCommit {
 }
 
 impl Commits {
+    /// Adds a range to the waiting appends if `every` records have been appended since the last sync, and returns whether so.
+    fn request_sync(&mut self, range: PendingRange, durable: Offset, every: u64) -> bool {
+        let unsynced = u64::try_from(range.end - self.sync_requested_at.max(durable)).unwrap_or(0);
+        if unsynced < every {
+            return false;
+        }
+
+        self.sync_requested_at = range.end;
+        self.waiting = Some(self.waiting.map_or(range, |earlier| earlier.followed_by(range)));
+        true
+    }
+
+    fn expects_more(&self) -> bool {
+        self.linger.backoff_syncs == 0 && self.missing_appends() > 0
+    }
+
     /// Returns the number of expected appends that have not arrived yet.
     fn missing_appends(&self) -> u32 {
         self.waiting.map_or(0, |range| self.linger.expected.saturating_sub(range.appends))
-    }
-}
-
-impl Linger {
-    fn on_sync_completed(&mut self, now: Instant, expected: u32) {
-        self.until = self.sync_started.map(|started| now + now.saturating_duration_since(started).min(MAX_LINGER));
-        self.expected = expected;
-        self.backoff_syncs = self.backoff_syncs.saturating_sub(1);
     }
 }
 
@@ -236,15 +305,15 @@ mod tests {
     const EACH: Option<u64> = Some(1);
 
     fn append(first: i64, end: i64) -> Append {
-        Append { first: Offset(first), end: Offset(end), bytes: (end - first) as usize * 10 }
+        Append { first: Offset(first), end: Offset(end), bytes: (end - first) as usize * 10, unacknowledged: 0 }
     }
 
     fn now() -> Instant {
         Instant::now()
     }
 
-    fn covered(up_to: i64, bytes: usize, again: bool) -> Covered {
-        Covered { up_to: Some(Offset(up_to)), bytes, again }
+    fn covered(up_to: i64, bytes: usize) -> Option<Covered> {
+        Some(Covered { up_to: Offset(up_to), bytes })
     }
 
     #[test]
@@ -254,28 +323,60 @@ mod tests {
         assert!(commits.appended(append(1, 3), Offset(0), EACH));
         commits.sync_begins(now());
         assert!(commits.appended(append(3, 4), Offset(0), EACH), "appended after the sync began");
-        assert_eq!(commits.sync_succeeded(now()), covered(3, 30, true));
+        assert_eq!(commits.sync_succeeded(now()), covered(3, 30));
         commits.sync_begins(now());
-        assert_eq!(commits.sync_succeeded(now()), covered(4, 10, false));
+        assert_eq!(commits.sync_succeeded(now()), covered(4, 10));
     }
 
     #[test]
     fn flusher_is_notified_once() {
         let mut commits = GroupCommit::default();
-        assert_eq!(commits.announce(), Announcement::Nobody, "no append is waiting");
+        assert_eq!(commits.announce(now()), None, "no append is waiting");
         commits.appended(append(0, 1), Offset(0), EACH);
-        assert_eq!(commits.announce(), Announcement::Flusher);
+        assert_eq!(commits.announce(now()), Some(Announcement::Ready));
         commits.appended(append(1, 2), Offset(0), EACH);
-        assert_eq!(commits.announce(), Announcement::Nobody, "the flusher was already notified");
+        assert_eq!(commits.announce(now()), None, "the flusher was already notified");
+
         commits.sync_begins(now());
         commits.appended(append(2, 3), Offset(0), EACH);
-        assert_eq!(commits.announce(), Announcement::Nobody, "the running sync reports it on completion");
-        assert!(commits.sync_succeeded(now()).again);
-        assert_eq!(commits.announce(), Announcement::Nobody);
+        assert_eq!(commits.announce(now()), None, "the end of the running sync announces it");
+        commits.sync_succeeded(now());
+        assert!(commits.announce(now()).is_some());
+
         commits.sync_begins(now());
-        assert!(!commits.sync_succeeded(now()).again);
-        commits.appended(append(3, 4), Offset(3), EACH);
-        assert_eq!(commits.announce(), Announcement::Flusher);
+        commits.sync_succeeded(now());
+        assert_eq!(commits.announce(now()), None);
+    }
+
+    #[test]
+    fn a_sync_that_was_never_made_counts_for_nothing() {
+        let mut commits = GroupCommit::default();
+        commits.appended(append(0, 1), Offset(0), EACH);
+        commits.sync_begins(now());
+        commits.appended(append(1, 2), Offset(0), EACH);
+        commits.sync_begins(now());
+        assert_eq!(commits.counted_end(Offset(2)), Offset(0));
+        assert_eq!(commits.sync_succeeded(now()), covered(2, 20));
+    }
+
+    #[test]
+    fn a_follower_counts_what_each_sync_has_covered_while_it_appends_more() {
+        let mut commits = GroupCommit::default();
+        commits.replicated(Offset(20), Offset(10), EACH);
+        assert_eq!(commits.announce(now()), Some(Announcement::Ready));
+        commits.sync_begins(now());
+        commits.replicated(Offset(30), Offset(10), EACH);
+        assert_eq!(commits.counted_end(Offset(30)), Offset(10));
+
+        commits.sync_succeeded(now());
+        assert_eq!(commits.counted_end(Offset(30)), Offset(20));
+        assert_eq!(commits.announce(now()), Some(Announcement::Ready), "a follower never lingers");
+        commits.sync_begins(now());
+        commits.sync_succeeded(now());
+
+        // An index that waits for free space holds back the recovery point.
+        commits.replicated(Offset(30), Offset(10), EACH);
+        assert_eq!(commits.counted_end(Offset(30)), Offset(30));
     }
 
     #[test]
@@ -299,7 +400,7 @@ mod tests {
         let mut commits = GroupCommit::default();
         commits.appended(append(0, 2), Offset(0), EACH);
         commits.sync_begins(now());
-        assert_eq!(commits.announce(), Announcement::Nobody);
+        assert_eq!(commits.announce(now()), None);
         assert_eq!(commits.counted_end(Offset(2)), Offset(0));
         assert!(commits.is_waiting(Offset(0), Offset(2)), "a retry is not acknowledged either");
     }
@@ -314,7 +415,7 @@ mod tests {
         assert!(!commits.appended(append(4, 5), Offset(0), every), "the count restarts at the last sync request");
         assert_eq!(commits.counted_end(Offset(5)), Offset(2));
         commits.sync_begins(now());
-        assert_eq!(commits.sync_succeeded(now()), covered(4, 30, false), "includes the bytes of the append behind it");
+        assert_eq!(commits.sync_succeeded(now()), covered(4, 30), "includes the bytes of the append behind it");
         assert_eq!(commits.counted_end(Offset(5)), Offset(5));
         assert!(commits.appended(append(5, 8), Offset(5), every));
     }
@@ -323,10 +424,10 @@ mod tests {
     fn without_flush_messages_nothing_waits() {
         let mut commits = GroupCommit::default();
         assert!(!commits.appended(append(0, 100), Offset(0), None));
-        assert_eq!(commits.announce(), Announcement::Nobody);
+        assert_eq!(commits.announce(now()), None);
         assert_eq!(commits.counted_end(Offset(100)), Offset(100));
         commits.sync_begins(now());
-        assert_eq!(commits.sync_succeeded(now()), Covered { up_to: None, bytes: 0, again: false });
+        assert_eq!(commits.sync_succeeded(now()), None);
     }
 
     #[test]
@@ -349,86 +450,124 @@ mod tests {
         commits.sync_begins(now());
         commits.truncated(Offset(5));
         assert!(commits.appended(append(5, 7), Offset(0), EACH));
-        assert_eq!(commits.sync_succeeded(now()).up_to, Some(Offset(5)));
+        assert_eq!(commits.sync_succeeded(now()).unwrap().up_to, Offset(5));
         assert_eq!(commits.counted_end(Offset(7)), Offset(5));
         commits.truncated(Offset(3));
         assert_eq!(commits.counted_end(Offset(3)), Offset(3));
         assert!(!commits.is_waiting(Offset(0), Offset(7)));
     }
 
-    /// Returns the state after a sync that lasted `took` and acknowledged four producers.
-    fn after_sync(began: Instant, took: Duration) -> GroupCommit {
-        let mut commits = GroupCommit::default();
-        (0..4).for_each(|n| _ = commits.appended(append(n, n + 1), Offset(0), EACH));
-        commits.announce();
-        commits.sync_begins(began);
-        commits.sync_succeeded(began + took);
-        commits
+    const MS: Duration = Duration::from_millis(1);
+
+    /// A log with producers that wait for their acknowledgements.
+    #[derive(Default)]
+    struct Producers {
+        commits: GroupCommit,
+        end: i64,
+        unacknowledged: u32,
+    }
+
+    impl Producers {
+        /// Returns the state after four appends, whose commit ended at `now` and lasted `took`.
+        fn after_commit(now: Instant, took: Duration) -> Producers {
+            let mut producers = Producers::default();
+            producers.send(4, now - took);
+            producers.sync(now - took);
+            producers.commit(4, now);
+            producers
+        }
+
+        /// Returns the announcement for the last append.
+        fn send(&mut self, count: usize, now: Instant) -> Option<Announcement> {
+            let mut announcement = None;
+            for _ in 0..count {
+                let next = Append { unacknowledged: self.unacknowledged, ..append(self.end, self.end + 1) };
+                self.commits.appended(next, Offset(0), EACH);
+                self.end += 1;
+                self.unacknowledged += 1;
+                self.commits.hold_back_followers();
+                announcement = self.commits.announce(now);
+            }
+            announcement
+        }
+
+        fn sync(&mut self, now: Instant) {
+            self.commits.sync_begins(now);
+            self.commits.sync_succeeded(now);
+        }
+
+        fn commit(&mut self, appends: u32, now: Instant) {
+            self.unacknowledged -= appends;
+            self.commits.committed(now);
+        }
     }
 
     #[test]
-    fn sync_lingers_for_acknowledged_producers() {
-        let began = now();
-        let at = |tenths: u64| began + Duration::from_micros(100 * tenths);
-        let mut commits = after_sync(began, Duration::from_millis(10));
-        commits.appended(append(4, 5), Offset(4), EACH);
-        assert_eq!(commits.announce(), Announcement::Flusher);
-        assert_eq!(commits.linger_until(at(110)), Some(at(200)));
-        (5..7).for_each(|n| _ = commits.appended(append(n, n + 1), Offset(4), EACH));
-        assert_eq!(commits.announce(), Announcement::Nobody);
-        commits.appended(append(7, 8), Offset(4), EACH);
-        assert_eq!(commits.announce(), Announcement::Gathered, "all four producers appended again");
-        assert_eq!(commits.linger_until(at(120)), None);
-        commits.sync_begins(at(120));
-        assert_eq!(commits.sync_succeeded(at(220)), covered(8, 40, false));
+    fn sync_and_followers_wait_for_acknowledged_producers() {
+        let now = now() + 10 * MS;
+        let mut producers = Producers::after_commit(now, 10 * MS);
+        assert_eq!(producers.send(1, now), Some(Announcement::Linger(now + 10 * MS)));
+        assert_eq!(producers.send(2, now), None);
+        assert!(producers.commits.hold_back_followers() && !producers.commits.release_followers());
+
+        assert_eq!(producers.send(1, now), Some(Announcement::Gathered), "all four producers appended again");
+        assert!(!producers.commits.hold_back_followers());
+    }
+
+    #[test]
+    fn requests_in_flight_come_to_share_a_sync_although_the_followers_are_slower_than_the_leader() {
+        let now = now();
+        let mut producers = Producers::default();
+        producers.send(1, now);
+        producers.sync(now);
+        producers.send(4, now);
+        producers.sync(now);
+
+        producers.commit(1, now + 5 * MS);
+        assert_eq!(producers.send(1, now + 5 * MS), Some(Announcement::Linger(now + 10 * MS)));
+        producers.commit(4, now + 6 * MS);
+        assert_eq!(producers.send(4, now + 6 * MS), Some(Announcement::Gathered));
     }
 
     #[test]
     fn lingering_is_bounded_and_backs_off() {
-        let began = now();
-        let at = |tenths: u64| began + Duration::from_micros(100 * tenths);
-        let mut commits = after_sync(began, Duration::from_millis(10));
-        let mut offsets = 4..;
-        let mut more = |commits: &mut GroupCommit, count| {
-            offsets.by_ref().take(count).for_each(|n| _ = commits.appended(append(n, n + 1), Offset(4), EACH));
-        };
-        more(&mut commits, 1);
-        assert_eq!(commits.linger_until(at(110)), Some(at(200)));
-        assert_eq!(commits.linger_until(at(200)), None);
-        for sync in 1..=u64::from(LINGER_BACKOFF_SYNCS) {
-            commits.sync_begins(at(200 * sync));
-            commits.sync_succeeded(at(200 * sync + 100));
-            let is_last = sync == u64::from(LINGER_BACKOFF_SYNCS);
-            more(&mut commits, 1);
-            assert_eq!(commits.linger_until(at(200 * sync + 101)), None);
-            more(&mut commits, if is_last { 3 } else { 0 });
+        let now = now() + 10 * MS;
+        let mut producers = Producers::after_commit(now, 10 * MS);
+        producers.send(1, now);
+        let late = now + 10 * MS;
+        producers.commits.sync_begins(late);
+        assert!(producers.commits.release_followers(), "the followers get what has arrived");
+        producers.commits.sync_succeeded(late);
+        producers.commit(1, late);
+
+        for _ in 0..LINGER_BACKOFF_SYNCS {
+            assert_eq!(producers.send(1, late), Some(Announcement::Ready));
+            producers.send(3, late);
+            producers.sync(late);
+            producers.commit(4, late);
         }
-        commits.sync_begins(at(10_000));
-        commits.sync_succeeded(at(10_100));
-        more(&mut commits, 1);
-        assert!(commits.linger_until(at(10_101)).is_some(), "lingering is retried periodically");
+        assert!(matches!(producers.send(1, late), Some(Announcement::Linger(_))), "lingering is retried periodically");
     }
 
     #[test]
     fn single_or_late_producer_does_not_linger() {
-        let began = now();
-        let mut commits = GroupCommit::default();
-        for n in 0..3 {
-            commits.appended(append(n, n + 1), Offset(n), EACH);
-            assert_eq!(commits.linger_until(began), None);
-            commits.sync_begins(began);
-            commits.sync_succeeded(began + Duration::from_millis(100));
+        let now = now() + 10 * MS;
+        let mut producers = Producers::default();
+        for _ in 0..3 {
+            assert_eq!(producers.send(1, now), Some(Announcement::Ready));
+            producers.sync(now);
+            producers.commit(1, now + MS);
         }
-        let mut commits = after_sync(began, Duration::from_millis(10));
-        commits.appended(append(4, 5), Offset(4), EACH);
-        assert_eq!(commits.linger_until(began + Duration::from_secs(1)), None);
-        let mut commits = after_sync(began, Duration::from_secs(5));
-        let ended = began + Duration::from_secs(5);
-        commits.appended(append(4, 5), Offset(4), EACH);
-        assert_eq!(
-            commits.linger_until(ended),
-            Some(ended + MAX_LINGER),
-            "a disk stall does not extend the linger time"
-        );
+
+        let mut producers = Producers::after_commit(now, 10 * MS);
+        assert_eq!(producers.send(1, now + 1000 * MS), Some(Announcement::Ready));
+        assert!(producers.commits.release_followers());
+    }
+
+    #[test]
+    fn a_disk_stall_does_not_extend_the_linger_time() {
+        let now = now() + 5000 * MS;
+        let mut producers = Producers::after_commit(now, 5000 * MS);
+        assert_eq!(producers.send(1, now), Some(Announcement::Linger(now + MAX_LINGER)));
     }
 }

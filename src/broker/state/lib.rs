@@ -22,5 +22,6 @@ pub mod repair;
 pub mod replication;
 pub mod share_partition;
 pub mod share_state;
+pub mod sync_queue;
 pub mod transactions;
 pub mod voters;

@@ -358,12 +358,6 @@ impl PartitionState {
         self.leader_state.as_ref().map_or(&[], |leader_state| leader_state.followers())
     }
 
-    /// Returns whether a follower keeps fetching `offset`, although the leader has records there. It probably rejects them
-    /// as corrupt.
-    pub fn has_follower_stalled_at(&self, offset: Offset) -> bool {
-        self.followers().iter().any(|follower| follower.is_stalled_at(offset))
-    }
-
     /// Returns the in-sync followers that can serve `offset`, for fetching from the closest replica (KIP-392).
     pub fn readable_at(&self, offset: Offset) -> impl Iterator<Item = &Follower> {
         self.followers().iter().filter(move |follower| {

@@ -311,10 +311,18 @@ impl Connection {
     /// # Errors
     /// [`ClientError`] if the connection is closed.
     pub(crate) async fn send_unanswered<R: Request>(&self, request: &R) -> Result<()> {
-        let version = self.version_of::<R>()?;
         let (notify, written) = oneshot::channel();
-        self.enqueue(request, version, Reply::Written(notify))?;
+        self.enqueue(request, self.version_of::<R>()?, Reply::Written(notify))?;
         written.await.map_err(|_| self.disconnected(R::KEY.name()))
+    }
+
+    /// Queues a request that has no response. The caller must limit how many it queues.
+    ///
+    /// # Errors
+    /// [`ClientError`] if the connection is closed.
+    pub fn queue_unanswered<R: Request>(&self, request: &R, version: i16) -> Result<()> {
+        let (notify, _) = oneshot::channel();
+        self.enqueue(request, version, Reply::Written(notify)).map(drop)
     }
 
     /// Returns the config for probing the broker when a response is late, and the delay before the probe.

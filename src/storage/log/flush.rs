@@ -51,6 +51,14 @@ impl FlushTicket {
         self.dir.is_some()
     }
 
+    /// Starts to write the files, so that their syncs need not wait for the disk one after the other.
+    pub fn start_write_back(&self) {
+        for (file, _) in &self.files {
+            // The sync writes whatever this does not, and reports any error.
+            let _ = logbus_platform::file::start_write_back(file);
+        }
+    }
+
     /// Syncs the files, and the directory if it has new entries.
     pub fn sync(&self) -> Result<(), LogError> {
         for (file, path) in &self.files {
@@ -98,6 +106,12 @@ impl Log {
         (self.recovery_point < self.end || has_unsynced_indexes).then(|| self.unsynced_files(self.end)).transpose()
     }
 
+    /// Like [`Log::flush_ticket`], for a caller that syncs the log's whole file system instead of the ticket.
+    pub fn file_system_ticket(&self) -> Result<Option<FlushTicket>, LogError> {
+        self.check_fence()?;
+        Ok(Some(self.unsynced_changes(self.end)))
+    }
+
     /// Like [`Log::flush_ticket`], without the active segment.
     pub fn closed_segments_ticket(&self) -> Result<Option<FlushTicket>, LogError> {
         self.check_fence()?;
@@ -116,6 +130,21 @@ impl Log {
         let dir = (epochs.is_some() || self.has_unsynced_entries()).then(|| self.directory_sync());
         let is_complete = up_to == self.end;
         let truncations = self.truncations;
+
+        // Indexes that wait for free space must be rebuilt after a crash, so they hold back the recovery point. The
+        // records are synced all the same, because their producers are waiting for that.
+        if self.has_pending_indexes {
+            let up_to = self.recovery_point;
+            return FlushTicket {
+                files: Vec::new(),
+                dir,
+                indexes: Vec::new(),
+                epochs,
+                up_to,
+                is_complete,
+                truncations,
+            };
+        }
         FlushTicket { files: Vec::new(), dir, indexes: indexes.collect(), epochs, up_to, is_complete, truncations }
     }
 
@@ -132,13 +161,6 @@ impl Log {
 
     fn unsynced_files(&self, up_to: Offset) -> Result<FlushTicket, LogError> {
         let mut ticket = self.unsynced_changes(up_to);
-        // Indexes that wait for free space must be rebuilt after a crash, so they hold back the recovery point. The
-        // records are synced all the same, because their producers are waiting for that.
-        if self.has_pending_indexes {
-            ticket.up_to = self.recovery_point;
-            ticket.indexes.clear();
-        }
-
         for (i, segment) in self.unsynced_segments(up_to) {
             if self.recovery_point < self.segment_end(i) {
                 ticket.files.push((segment.file()?, segment.path(FileKind::Log)));

@@ -236,16 +236,39 @@ fn a_new_follower_syncs_its_records_before_it_acknowledges_them() {
     create_and_write(&cluster, "t");
     cluster.tool("configs set --topic t flush.messages=1");
     let file = first_segment(former_leader, "t");
-    let Some(_fault) = InjectedFault::hang("a new follower", former_leader.pid(), "fdatasync", &file) else { return };
+    let Some(fault) = InjectedFault::hang("a new follower", former_leader.pid(), "fdatasync", &file) else { return };
 
     move_leader_to_broker_1(&cluster, "t");
 
-    // The follower would get this record with its first fetch.
     assert!(wait_until(|| produce_with_one_ack(cluster.address(1), "t") == ErrorCode::None));
     wait_for_blocked_calls(former_leader, FDATASYNC, 1);
     thread::sleep(BLOCKED_TIME);
+    let client = cluster.client(1);
+    assert!(client.fetch("t", 0, 0).high_watermark < 2);
+
+    drop(fault);
+    assert!(wait_until(|| client.fetch("t", 0, 0).high_watermark == 2));
+}
+
+#[test]
+fn a_follower_whose_sync_hangs_keeps_fetching_and_acknowledges_nothing() {
+    let cluster = NodeCluster::start(2, NO_TIMEOUTS);
+    let follower = &cluster.nodes[1];
+    cluster.tool("topics create t --assignment 0:1");
+    cluster.produce(0, "t", b"first");
+    let file = first_segment(follower, "t");
+    let Some(fault) = InjectedFault::hang("fetching ahead", follower.pid(), "fdatasync", &file) else { return };
+
     let size = |node| fs::metadata(first_segment(node, "t")).unwrap().len();
-    assert!(size(former_leader) < size(&cluster.nodes[1]), "the follower fetched before its sync");
+    for _ in 0..3 {
+        assert_eq!(produce_with_one_ack(cluster.address(0), "t"), ErrorCode::None);
+        assert!(wait_until(|| size(follower) == size(&cluster.nodes[0])));
+    }
+    let client = cluster.client(0);
+    assert_eq!(client.fetch("t", 0, 0).high_watermark, 1);
+
+    drop(fault);
+    assert!(wait_until(|| client.fetch("t", 0, 0).high_watermark == 4));
 }
 
 #[test]

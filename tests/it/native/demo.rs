@@ -111,16 +111,16 @@ fn sigkill_leaves_no_process_and_no_file() {
     assert!(wait_until(|| leftovers(home.path()).is_empty()), "{:?}", leftovers(home.path()));
 }
 
-/// Presses the key of a change, checks its preview, and runs it. Like a user, it tries again if the
-/// consumer is still committing, or if the problem was briefly within its limit.
+/// Presses the key of a change, checks its preview, and runs it. Like a user, it presses the key until the preview opens.
+/// The consumer may still be committing, or a poll may briefly show no problem or another one.
 fn confirm(terminal: &Terminal, key: &str, previewed: &str) {
     let has_preview = wait_until(|| {
-        terminal.press(key);
-        let responses = ["press y to confirm", "nothing will be changed", "no problem is selected"];
-        let screen = terminal.wait_for_any_text(&responses);
+        let screen = terminal.text();
         if screen.contains("nothing will be changed") {
             terminal.press("Enter");
             assert!(wait_until(|| !terminal.text().contains("nothing will be changed")));
+        } else if !screen.contains("press y to confirm") {
+            terminal.press(key);
         }
         screen.contains("press y to confirm")
     });

@@ -30,7 +30,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("log.index.size.max.bytes").default("10485760").at_least(4).cluster_wide().doc("Maximum size of an index file, in bytes. The segment rolls when an index is full."),
     boolean("log.preallocate").default("false").cluster_wide().doc("Allocates disk space for the whole segment when it is created."),
     long("log.initial.task.delay.ms").default("30000").at_least(0).low().internal().doc("Delay between startup and the first run of the log's background tasks, in milliseconds."),
-    long("log.flush.interval.messages").default("9223372036854775807").at_least(1).high().cluster_wide().doc("Number of records appended to a partition before it is synced to disk. With 1, an append is acknowledged and visible to consumers only once it is on disk, and concurrent appends share one sync."),
+    long("log.flush.interval.messages").default("1").at_least(1).high().cluster_wide().doc("Number of records appended to a partition before it is synced to disk. With 1, an append is acknowledged and visible to consumers only once it is on disk. With a higher value, such as Kafka's default of 9223372036854775807, a power cut can lose acknowledged records."),
     long("log.flush.interval.ms").high().cluster_wide().doc("Maximum time before an appended record is synced to disk, in milliseconds."),
     long("log.flush.scheduler.interval.ms").default("9223372036854775807").high().doc("Interval between checks for partitions that are due to be synced to disk, in milliseconds."),
     int("log.flush.offset.checkpoint.interval.ms").default("60000").at_least(0).high().doc("Interval between checkpoints of the recovery points, in milliseconds."),

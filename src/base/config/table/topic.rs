@@ -13,7 +13,7 @@ pub(super) const ROWS: &[Setting] = &[
     long("delete.retention.ms").default("86400000").at_least(0).synonym("log.cleaner.delete.retention.ms").doc("How long a tombstone stays readable in a compacted topic, in milliseconds."),
     boolean("errors.deadletterqueue.group.enable").default("false").doc("Allows share groups to use this topic as a dead-letter queue."),
     long("file.delete.delay.ms").default("60000").at_least(0).synonym("log.segment.delete.delay.ms").doc("Delay between removing a segment from the log and deleting its files, in milliseconds."),
-    long("flush.messages").default("9223372036854775807").at_least(1).synonym("log.flush.interval.messages").doc("Number of records appended to a partition before it is synced to disk. With 1, an append is acknowledged and visible to consumers only once it is on disk, and concurrent appends share one sync."),
+    long("flush.messages").default("1").at_least(1).synonym("log.flush.interval.messages").doc("Number of records appended to a partition before it is synced to disk. With 1, an append is acknowledged and visible to consumers only once it is on disk. With a higher value, such as Kafka's default of 9223372036854775807, a power cut can lose acknowledged records."),
     long("flush.ms").default("9223372036854775807").at_least(0).synonym("log.flush.interval.ms").doc("Maximum time before an appended record is synced to disk, in milliseconds."),
     list("follower.replication.throttled.replicas").default("").throttled_replicas().doc("Replicas to throttle on the follower side, as partition:broker pairs, or `*` for all."),
     list("leader.replication.throttled.replicas").default("").throttled_replicas().doc("Replicas to throttle on the leader side, as partition:broker pairs, or `*` for all."),

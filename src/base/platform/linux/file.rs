@@ -41,11 +41,19 @@ pub fn allocate(file: &File, len: u64) -> rustix::io::Result<()> {
 }
 
 /// Writes the dirty pages of a range and waits for them. It writes no metadata and does not flush the disk's cache.
-#[allow(unsafe_code)]
 pub fn write_back(file: &File, position: u64, len: u64) -> io::Result<()> {
+    sync_file_range(file, position, len, libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER)
+}
+
+/// Starts to write all dirty pages of a file. It does not wait, so the file's next sync still reports a failed write.
+pub fn start_write_back(file: &File) -> io::Result<()> {
+    sync_file_range(file, 0, 0, libc::SYNC_FILE_RANGE_WRITE)
+}
+
+#[allow(unsafe_code)]
+fn sync_file_range(file: &File, position: u64, len: u64, flags: libc::c_uint) -> io::Result<()> {
     let position = position.try_into().map_err(io::Error::other)?;
     let len = len.try_into().map_err(io::Error::other)?;
-    let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
     // Neither rustix nor nix wraps this call.
     // SAFETY: the call takes no pointers, and `file` keeps the descriptor open.
     let result = unsafe { libc::sync_file_range(file.as_raw_fd(), position, len, flags) };
@@ -64,7 +72,10 @@ pub fn sync_file_system(file: &File) -> io::Result<()> {
     if version[..] < [5, 17][..] || !EXT4_AND_XFS.contains(&rustix::fs::fstatfs(file)?.f_type) {
         return Err(io::ErrorKind::Unsupported.into());
     }
-    Ok(rustix::fs::syncfs(file)?)
+    rustix::fs::syncfs(file)?;
+
+    // Without a journal, ext4 writes the inodes only after it has flushed the disk's cache.
+    file.sync_all()
 }
 
 /// Returns the boot ID, device and mount of a directory, which must be unchanged for its unsynced data to survive.

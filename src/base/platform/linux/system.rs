@@ -20,6 +20,16 @@ pub fn total_memory() -> Option<u64> {
     Some(info.totalram.saturating_mul(u64::from(info.mem_unit)))
 }
 
+/// Returns the number of bytes in the machine's page cache that are not on a disk yet.
+pub fn dirty_memory() -> Option<u64> {
+    let info = read("/proc/meminfo").ok()?;
+    let kibibytes = |name: &str| {
+        let value = info.lines().find_map(|line| line.strip_prefix(name))?;
+        value.trim().strip_suffix(" kB")?.parse::<u64>().ok()
+    };
+    Some((kibibytes("Dirty:")? + kibibytes("Writeback:")?) << 10)
+}
+
 /// Returns the memory limit of this process's cgroup in bytes, if it has one.
 pub fn memory_limit() -> Option<u64> {
     super::cgroup::memory_limit(&read("/proc/self/cgroup").ok()?, &|path| std::fs::read_to_string(path).ok())

@@ -35,6 +35,11 @@ pub fn write_back(_file: &File, _position: u64, _len: u64) -> io::Result<()> {
     Err(super::unsupported())
 }
 
+/// Fails, which leaves the writes to the file's next sync.
+pub fn start_write_back(_file: &File) -> io::Result<()> {
+    Err(super::unsupported())
+}
+
 /// Fails, so that the caller syncs each file.
 pub fn sync_file_system(_file: &File) -> io::Result<()> {
     Err(super::unsupported())

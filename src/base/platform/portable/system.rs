@@ -14,6 +14,11 @@ pub fn total_memory() -> Option<u64> {
     Some(system.total_memory()).filter(|bytes| *bytes > 0)
 }
 
+/// Returns `None`, because only Linux reports it.
+pub fn dirty_memory() -> Option<u64> {
+    None
+}
+
 /// Returns `None`, because only Linux has cgroups.
 pub fn memory_limit() -> Option<u64> {
     None

@@ -20,6 +20,8 @@ message! {
         topics: Vec<FetchTopic>,
         forgotten_topics_data: Vec<ForgottenTopic> [7+],
         rack_id: String [11+],
+        // A logbus extension. The request only reports synced offsets, and gets no response.
+        is_sync_report: bool [12+; tag 10000 12+],
     }
     ReplicaState {
         replica_id: i32 [15+] = -1,
@@ -39,6 +41,8 @@ message! {
         partition_max_bytes: i32,
         replica_directory_id: Uuid [17+; tag 0 17+],
         high_watermark: i64 [18+; tag 1 18+] = i64::MAX,
+        // A logbus extension. A follower that sets it acknowledges only the records below it, not those below its fetch offset.
+        synced_offset: i64 [12+; tag 10000 12+] = -1,
     }
     ForgottenTopic {
         topic: String [7-12],
@@ -55,6 +59,8 @@ message! {
         session_id: i32 [7+],
         responses: Vec<FetchableTopicResponse>,
         node_endpoints: Vec<NodeEndpoint> [16+; tag 0 16+],
+        // A logbus extension. The follower may send `synced_offset` and `is_sync_report` on this connection.
+        accepts_synced_offsets: bool [12+; tag 10000 12+],
     }
     FetchableTopicResponse {
         topic: String [0-12],

@@ -178,6 +178,11 @@ fn handle(broker: &Arc<Broker>, call: &Call, connection: ConnectionState<'_>, re
         fetch.choose_replicas(&request.rack_id);
     }
 
+    if request.is_sync_report && follower.is_some() {
+        fetch.record_progress();
+        return Dispatched::Now(Reply::Nothing);
+    }
+
     let reads = fetch.read(follower);
     if fetch.is_satisfied(&reads) || max_wait.is_zero() {
         return Dispatched::Now(fetch.respond(reads));
@@ -202,6 +207,7 @@ fn requested_partitions(request: &FetchRequest) -> Vec<(FetchKey, PartitionFetch
             let params = PartitionFetchParams {
                 current_leader_epoch: partition.current_leader_epoch,
                 fetch_offset: partition.fetch_offset,
+                synced_offset: partition.synced_offset,
                 last_fetched_epoch: partition.last_fetched_epoch,
                 log_start_offset: partition.log_start_offset,
                 max_bytes: partition.partition_max_bytes,
@@ -287,6 +293,13 @@ impl Fetch {
         reads
     }
 
+    /// Records a follower's offsets, without reading any records. Its waiting fetch gets the errors.
+    fn record_progress(&self) {
+        for target in &self.targets {
+            self.read_one(target, 0, false, false, self.follower);
+        }
+    }
+
     fn read_one(
         &self,
         target: &Target,
@@ -312,7 +325,7 @@ impl Fetch {
             current_epoch: LeaderEpoch(params.current_leader_epoch),
             last_fetched_epoch: LeaderEpoch(params.last_fetched_epoch),
             leader_only: self.leader_only,
-            follower: progress_of.map(|follower| follower.read(&self.broker, partition, params.log_start_offset)),
+            follower: progress_of.map(|follower| follower.read(&self.broker, partition, params)),
         };
 
         let result = match self.counting {

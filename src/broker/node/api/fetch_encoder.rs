@@ -26,6 +26,7 @@ pub(crate) struct FetchEncoder {
     head: Option<Writer>,
     chunks: Vec<Chunk>,
     record_bytes: u64,
+    accepts_synced_offsets: bool,
 }
 
 impl FetchEncoder {
@@ -38,7 +39,20 @@ impl FetchEncoder {
             out.put(&session_id.to_be_bytes());
         }
         let flexible = FetchResponse::is_flexible(version);
-        FetchEncoder { version, flexible, out, head: None, chunks: Vec::new(), record_bytes: 0 }
+        FetchEncoder {
+            version,
+            flexible,
+            out,
+            head: None,
+            chunks: Vec::new(),
+            record_bytes: 0,
+            accepts_synced_offsets: false,
+        }
+    }
+
+    /// Lets the follower that gets the response fetch ahead of its syncs.
+    pub const fn accept_synced_offsets(&mut self) {
+        self.accepts_synced_offsets = true;
     }
 
     /// Writes the number of topics.
@@ -156,11 +170,12 @@ impl FetchEncoder {
 
     /// Finishes the response. `nodes` are the endpoints of the leaders that its partitions refer to.
     pub fn finish(mut self, nodes: Vec<NodeEndpoint>) -> Response {
+        let accepts_synced_offsets = self.accepts_synced_offsets;
         if self.flexible {
-            if nodes.is_empty() {
+            if nodes.is_empty() && !accepts_synced_offsets {
                 self.out.put_uvarint(0);
             } else {
-                let tagged = FetchResponse { node_endpoints: nodes, ..Default::default() };
+                let tagged = FetchResponse { node_endpoints: nodes, accepts_synced_offsets, ..Default::default() };
                 let tail = self.tagged_fields(&tagged, &FetchResponse::default());
                 self.out.put(&tail);
             }

@@ -8,6 +8,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::partitions::partition::{FollowerRead, Partition};
 use crate::runtime::partitions::waiters::FetchWaiter;
 use logbus_model::{BrokerId, Offset, TimestampMs};
+use logbus_state::fetch_session::PartitionFetchParams;
 use logbus_state::metadata::MetadataImage;
 use logbus_state::partition::ReplicaEligibility;
 use logbus_wire::messages::fetch::FetchRequest;
@@ -44,11 +45,12 @@ impl FetchingFollower {
     }
 
     /// Describes the follower's fetch of one partition.
-    pub(super) fn read(&self, broker: &Broker, partition: &Partition, log_start: i64) -> FollowerRead {
+    pub(super) fn read(&self, broker: &Broker, partition: &Partition, params: &PartitionFetchParams) -> FollowerRead {
         FollowerRead {
             id: self.id,
             broker_epoch: self.broker_epoch,
-            log_start: Offset(log_start),
+            synced_offset: (params.synced_offset >= 0).then_some(Offset(params.synced_offset)),
+            log_start: Offset(params.log_start_offset),
             standing: ReplicaEligibility::of_replica(&broker.metadata.peek(), self.id, partition.key()),
             now: self.now,
         }

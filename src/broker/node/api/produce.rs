@@ -11,6 +11,7 @@ use super::produce_transactions::{Terms, check_txn, verify_txn};
 use crate::runtime::broker::Broker;
 use crate::runtime::monitoring::blocked_clients::Refusal;
 use crate::runtime::monitoring::clients::Meter;
+use crate::runtime::partitions::partition::flusher::Handover;
 use crate::runtime::partitions::partition::{Appended, Appending, Partition, Produced};
 use crate::runtime::partitions::waiters::Settled;
 use crate::runtime::support::request_timer::RequestTimer;
@@ -166,6 +167,8 @@ fn append_all(
     let ProduceView { topics, partitions, timeout_ms, size, .. } = request;
     let mut results = Results { topics, size, ..Default::default() };
     let mut waiting: SmallVec<PendingBatch, 4> = SmallVec::new();
+    let handover = (partitions.len() > 1).then(Handover::begin);
+
     // The request lists the batches of all topics in one sequence.
     let mut batches = partitions.into_iter();
     for topic_index in 0..results.topics.len() {
@@ -205,6 +208,7 @@ fn append_all(
             results.partitions.push(result);
         }
     }
+    drop(handover);
 
     if waiting.is_empty() {
         return Dispatched::Now(results.make_reply(broker, call, acks));

@@ -74,7 +74,7 @@ impl CloseReason {
     pub(super) fn is_notable(&self) -> bool {
         match self {
             CloseReason::Frame(_) | CloseReason::Request(_) | CloseReason::Unfinished => true,
-            // A TLS record was corrupt or forged.
+            // A TLS record was corrupt or forged, or a batch to send was corrupt.
             CloseReason::Io(error) => error.kind() == io::ErrorKind::InvalidData,
             _ => false,
         }
@@ -406,7 +406,10 @@ impl<T: Transport> Connection<T> {
         memory: Option<Memory>,
     ) -> Result<(), CloseReason> {
         let slot = match dispatched {
-            Dispatched::Now(response) if self.in_flight.is_empty() => return self.queue_response(response, timing),
+            // A request without a response need not wait for its turn.
+            Dispatched::Now(response) if self.in_flight.is_empty() || matches!(response, Reply::Nothing) => {
+                return self.queue_response(response, timing);
+            }
             Dispatched::Now(response) => Slot::Ready(response),
             Dispatched::Later(future) => {
                 timing.start_waiting();
@@ -435,8 +438,11 @@ impl<T: Transport> Connection<T> {
                     let bytes_ahead = self.read_ahead.bytes_after(&slice);
                     let resources = self.context.resources(self.session.traffic_class());
                     let read = resources.cold_reads.warm(slice, bytes_ahead).await?;
-                    self.read_ahead.record(&read);
-                    self.outbox.warmed(len);
+                    self.read_ahead.record(&read.range);
+                    match read.verified {
+                        Some(verified) => self.outbox.verified(verified),
+                        None => self.outbox.warmed(len),
+                    }
                 }
             }
         }

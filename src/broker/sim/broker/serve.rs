@@ -87,6 +87,7 @@ impl Broker {
                 follower,
                 broker_epoch,
                 offset: want.position.offset,
+                synced_offset: None,
                 log_start: Offset::ZERO,
                 knows_epoch: true,
             };

@@ -70,6 +70,7 @@ fn params(fetch_offset: i64) -> PartitionFetchParams {
     PartitionFetchParams {
         current_leader_epoch: -1,
         fetch_offset,
+        synced_offset: -1,
         last_fetched_epoch: -1,
         log_start_offset: -1,
         max_bytes: 9,

@@ -6,10 +6,6 @@ use super::{Assignment, IsrRules};
 use crate::metadata::{MetadataImage, Replicas};
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, Uuid};
 
-/// How long a follower fetches one offset before it counts as stalled. A follower that only waits for its turn in a full
-/// response gets its records sooner.
-const STALL_MS: i64 = 2_000;
-
 /// End offsets of the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogEnds {
@@ -56,6 +52,8 @@ pub struct FollowerFetch {
     pub broker_epoch: i64,
     /// Fetch offset, which is the follower's log end offset.
     pub offset: Offset,
+    /// The offset below which the follower acknowledges the records, if it has fetched ahead of its syncs.
+    pub synced_offset: Option<Offset>,
     /// The follower's log start offset, -1 if it is unknown, or -2 if the follower's disk is full.
     pub log_start: Offset,
     /// Whether the request has a leader epoch.
@@ -73,7 +71,7 @@ impl FollowerFetch {
 pub struct Follower {
     /// Broker ID.
     pub id: BrokerId,
-    /// Log end offset, or -1 until the first fetch from this leader.
+    /// The end of the records that the follower has acknowledged, or -1 until the first fetch from this leader.
     pub log_end: Offset,
     /// Log start offset, or -1 until the first fetch from this leader.
     pub log_start: Offset,
@@ -86,8 +84,8 @@ pub struct Follower {
     last_fetch_leader_end: Offset,
     /// Time of the last fetch.
     last_fetch_time: TimestampMs,
-    /// Time of the first fetch at `log_end` for which the leader had records, or else of the last fetch.
-    waiting_since: TimestampMs,
+    /// An offset that the follower has fetched but not synced, and the time as of which its sync makes it caught up.
+    awaited_sync: Option<(Offset, TimestampMs)>,
 }
 
 impl Follower {
@@ -101,7 +99,7 @@ impl Follower {
             eligibility: ReplicaEligibility { epoch: None, active: false },
             last_fetch_leader_end: Offset::NONE,
             last_fetch_time: TimestampMs(0),
-            waiting_since: TimestampMs(0),
+            awaited_sync: None,
         }
     }
 
@@ -116,6 +114,7 @@ impl Follower {
         let since = if in_sync { now } else { TimestampMs(0) };
         self.caught_up = since;
         self.last_fetch_time = since;
+        self.awaited_sync = None;
         if self.log_end != Offset::NONE {
             self.last_fetch_leader_end = leader_end;
         }
@@ -123,7 +122,7 @@ impl Follower {
 
     /// Records a fetch. The follower is caught up now if it fetches at the leader's log end offset. It was caught up at
     /// its previous fetch if it has reached the log end offset of that time. This keeps the follower of a busy leader
-    /// in sync.
+    /// in sync. Either counts only once the follower has synced those records, so a hung disk takes it out of the ISR.
     fn record_fetch(
         &mut self,
         fetch: &FollowerFetch,
@@ -131,18 +130,22 @@ impl Follower {
         leader_end: Offset,
         now: TimestampMs,
     ) {
-        if fetch.offset >= leader_end {
-            self.caught_up = self.caught_up.max(now);
-        } else if fetch.offset >= self.last_fetch_leader_end {
-            self.caught_up = self.caught_up.max(self.last_fetch_time);
+        let acknowledged = fetch.synced_offset.map_or(fetch.offset, |synced| synced.min(fetch.offset));
+        self.awaited_sync.take_if(|(offset, _)| *offset > fetch.offset);
+        if let Some((_, time)) = self.awaited_sync.take_if(|(offset, _)| *offset <= acknowledged) {
+            self.caught_up = self.caught_up.max(time);
         }
 
-        let is_repeated = fetch.offset == self.log_end && fetch.offset < self.last_fetch_leader_end;
-        if !is_repeated {
-            self.waiting_since = now;
+        if fetch.offset >= leader_end.min(self.last_fetch_leader_end) {
+            let time = if fetch.offset >= leader_end { now } else { self.last_fetch_time };
+            if acknowledged == fetch.offset {
+                self.caught_up = self.caught_up.max(time);
+            } else {
+                self.awaited_sync.get_or_insert((fetch.offset, time));
+            }
         }
 
-        self.log_end = fetch.offset;
+        self.log_end = acknowledged;
         self.log_start = fetch.log_start;
         self.broker_epoch = Some(fetch.broker_epoch);
         self.eligibility = eligibility;
@@ -160,11 +163,7 @@ impl Follower {
         self.eligibility = ReplicaEligibility::default();
         self.caught_up = TimestampMs(0);
         self.last_fetch_time = TimestampMs(0);
-    }
-
-    /// Returns whether the follower keeps fetching `offset`, although the leader has records there.
-    pub(super) fn is_stalled_at(&self, offset: Offset) -> bool {
-        self.log_end == offset && self.last_fetch_time - self.waiting_since >= STALL_MS
+        self.awaited_sync = None;
     }
 
     fn is_caught_up(&self, leader_end: Offset, max_lag_ms: i64, now: TimestampMs) -> bool {

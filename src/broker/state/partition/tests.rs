@@ -45,6 +45,7 @@ fn fetch(follower: i32, offset: i64) -> FollowerFetch {
         follower: BrokerId(follower),
         broker_epoch: 9,
         offset: Offset(offset),
+        synced_offset: None,
         log_start: Offset::ZERO,
         knows_epoch: true,
     }
@@ -93,30 +94,6 @@ fn a_follower_whose_disk_fills_before_it_rejoins_the_isr_holds_nothing_back() {
     fetched(&mut state, 3, 5, 8, 0);
     assert!(!fetched(&mut state, 2, 9, 9, 0).advanced, "the follower is about to rejoin");
     assert!(fetched_without_space(&mut state, 3, 5, 9).advanced);
-}
-
-#[test]
-fn a_follower_that_keeps_fetching_one_offset_is_stalled_until_it_advances() {
-    let mut state = leader(&[1, 2]);
-    for (after_ms, is_stalled) in [(0, false), (1_000, false), (2_000, true)] {
-        fetched(&mut state, 2, 5, 9, after_ms);
-        assert_eq!(state.has_follower_stalled_at(Offset(5)), is_stalled, "after {after_ms} ms");
-    }
-    assert!(!state.has_follower_stalled_at(Offset(4)));
-    fetched(&mut state, 2, 6, 9, 3_000);
-    assert!(!state.has_follower_stalled_at(Offset(5)) && !state.has_follower_stalled_at(Offset(6)));
-}
-
-#[test]
-fn a_follower_that_waits_for_new_records_or_for_disk_space_is_not_stalled() {
-    let mut state = leader(&[1, 2]);
-    for (log_end, after_ms) in [(5, 0), (5, 10_000), (6, 20_000)] {
-        fetched(&mut state, 2, 5, log_end, after_ms);
-        assert!(!state.has_follower_stalled_at(Offset(5)), "after {after_ms} ms");
-    }
-    let fetch = FollowerFetch { log_start: FollowerFetch::OUT_OF_SPACE, ..fetch(2, 5) };
-    state.follower_fetched(&fetch, ACTIVE, ends(6), rules(1), NOW + 30_000).unwrap();
-    assert!(!state.has_follower_stalled_at(Offset(5)));
 }
 
 #[test]
@@ -263,6 +240,40 @@ fn follower_of_an_idle_partition_lags_from_its_last_scan_once_records_arrive() {
     fetched(&mut state, 2, 10, 11, 3_999);
     assert_eq!(state.shrink(Offset(11), rules(1), NOW + LAG), None);
     assert!(state.shrink(Offset(11), rules(1), NOW + LAG + 1).is_some());
+}
+
+/// Sends a fetch of broker 2 that has every record, but has synced only those below `synced`.
+fn fetched_ahead(state: &mut PartitionState, synced: i64, log_end: i64, after_ms: i64) -> Fetched {
+    let fetch = FollowerFetch { synced_offset: Some(Offset(synced)), ..fetch(2, log_end) };
+    state.follower_fetched(&fetch, ACTIVE, ends(log_end), rules(1), NOW + after_ms).unwrap()
+}
+
+#[test]
+fn a_follower_that_fetches_ahead_acknowledges_only_what_it_has_synced() {
+    let mut state = leader(&[1, 2]);
+    fetched_ahead(&mut state, 4, 10, 0);
+    assert_eq!(state.high_watermark(), Offset(4));
+    fetched(&mut state, 2, 10, 10, 1);
+    assert_eq!(state.high_watermark(), Offset(10));
+
+    let mut state = leader(&[1]);
+    state.advance(Offset(10), rules(1), NOW);
+    assert_eq!(fetched_ahead(&mut state, 9, 10, 0).proposal, None, "a committed record is not on its disk");
+}
+
+#[test]
+fn a_follower_that_fetches_ahead_stays_in_sync_only_while_its_syncs_end() {
+    let mut state = leader(&[1, 2]);
+    for round in 3..100 {
+        fetched_ahead(&mut state, 10 * (round - 3), 10 * round, 1000 * round);
+        assert_eq!(state.shrink(Offset(10 * round), rules(1), NOW + 1000 * round), None);
+    }
+
+    // Its disk hangs, and it keeps fetching.
+    for round in 100..200 {
+        fetched_ahead(&mut state, 960, 10 * round, 1000 * round);
+    }
+    assert!(state.shrink(Offset(1990), rules(1), NOW + 199_000).is_some());
 }
 
 #[test]

@@ -142,6 +142,7 @@ mod tests {
         PartitionFetchParams {
             current_leader_epoch: 3,
             fetch_offset,
+            synced_offset: -1,
             last_fetched_epoch: 2,
             log_start_offset: 0,
             max_bytes: 9,

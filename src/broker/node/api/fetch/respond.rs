@@ -79,6 +79,10 @@ impl Fetch {
         let selected = self.select_for_response(reads);
         let mut encoder = FetchEncoder::new(self.call.version, self.call.correlation_id, self.mode.session_id());
         let nodes = self.endpoints(&selected);
+        // A follower begins each connection with a full fetch.
+        if self.follower.is_some() && !matches!(self.mode, FetchMode::Incremental(_)) {
+            encoder.accept_synced_offsets();
+        }
 
         let is_same_topic = |(a, _): &(&Target, PartitionRead), (b, _): &(&Target, PartitionRead)| {
             a.key.topic_id == b.key.topic_id && a.key.topic == b.key.topic

@@ -197,6 +197,7 @@ mod tests {
             let params = PartitionFetchParams {
                 current_leader_epoch: 0,
                 fetch_offset: 0,
+                synced_offset: -1,
                 last_fetched_epoch: -1,
                 log_start_offset: -1,
                 max_bytes: 1000,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use self::batched_append::QueuedBatch;
@@ -61,7 +61,6 @@ mod resumed;
 mod tiered;
 mod timestamps;
 mod traffic;
-mod transaction_sync;
 mod transactional;
 
 #[cfg(test)]
@@ -91,7 +90,7 @@ pub(crate) struct Appended {
     pub log_start: Offset,
     /// Number of records in the batch.
     pub records: i32,
-    /// With `flush.messages`, resolves when the append is durable. No timeout applies to this wait.
+    /// With acks=1 and `flush.messages`, resolves when the append is durable. No timeout applies to this wait.
     pub durable: Option<Settled>,
     /// With acks=all, resolves when the append is committed, and durable if that is required. `None` if it already is.
     pub commit: Option<Settled>,
@@ -207,8 +206,6 @@ pub struct Partition {
     /// Held for the whole of a sync. The kernel reports a failed write only once, so with two concurrent syncs one
     /// could consume the error while the other acknowledges the data.
     syncing: Mutex<()>,
-    /// Notifies the flusher that the appends it is waiting for have arrived.
-    gathered: Condvar,
     /// A lock-free copy of the topic's config, so that batches can be validated while others are written.
     config: ArcSwap<PartitionConfig>,
     /// Selects the task that appends produced batches. Acquired before `inner`, and held across several locks of it.
@@ -272,7 +269,6 @@ impl Partition {
             has_topic_id: AtomicBool::new(false),
             opening: Mutex::new(()),
             syncing: Mutex::new(()),
-            gathered: Condvar::new(),
             config: shared_config,
             combiner: Combiner::default(),
             timestamp_trust: TimestampTrust::default(),
@@ -294,6 +290,11 @@ impl Partition {
     /// Returns the log directory (`log.dirs` entry) that currently holds the log.
     pub(crate) fn log_dir(&self) -> Arc<Path> {
         Arc::clone(&self.home.load().log_dir)
+    }
+
+    /// Returns the directory of the log.
+    fn log_path(&self) -> std::path::PathBuf {
+        self.log_dir().join(self.name.to_string())
     }
 
     /// Returns the key that identifies the partition for maintenance.

@@ -28,6 +28,7 @@ pub mod isr;
 mod leader;
 mod request;
 mod stats;
+mod syncs;
 #[cfg(test)]
 mod tests;
 

@@ -5,10 +5,11 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::session_changes::SessionChanges;
 use logbus_model::{ErrorCode, Offset};
+use logbus_state::replication::ReplicaKey;
 
 /// A fetch that waits for bytes, registered with each of its partitions and woken once.
 #[derive(Debug)]
@@ -110,7 +111,12 @@ struct Lists {
     consumers: Vec<(Weak<SessionChanges>, usize)>,
     commits: Vec<OffsetWaiter>,
     syncs: Vec<OffsetWaiter>,
+    /// Fetchers that wait for the next sync, with the key by which they know the partition.
+    sync_listeners: Vec<(SyncListener, ReplicaKey)>,
 }
+
+/// Notifies a fetcher of a partition whose sync has ended or failed.
+pub(crate) type SyncListener = mpsc::UnboundedSender<ReplicaKey>;
 
 /// A waiter for the log to be committed or durable up to an offset.
 type OffsetWaiter = (Offset, oneshot::Sender<Result<(), ErrorCode>>);
@@ -176,9 +182,23 @@ impl Waiters {
         receiver
     }
 
-    /// Removes and returns the appends that a sync up to `end` covered.
+    /// Adds a fetcher, which is notified once.
+    pub fn add_sync_listener(&mut self, listener: &SyncListener, key: ReplicaKey) {
+        let listeners = &mut self.lists().sync_listeners;
+        if !listeners.iter().any(|(known, _)| known.same_channel(listener)) {
+            listeners.push((listener.clone(), key));
+        }
+    }
+
+    /// Returns the number of appends that wait for their commit or their sync.
+    pub fn unacknowledged(&self) -> usize {
+        self.0.as_ref().map_or(0, |lists| lists.commits.len() + lists.syncs.len())
+    }
+
+    /// Notifies the fetchers of a sync up to `end`, and removes and returns the appends that it covered.
     pub fn durable(&mut self, end: Offset) -> Durable {
         let Some(lists) = &mut self.0 else { return Durable::default() };
+        lists.notify_sync_listeners();
         Durable(lists.syncs.extract_if(.., |(wanted, _)| *wanted <= end).collect())
     }
 
@@ -254,6 +274,7 @@ impl Waiters {
         // The sessions get an error response, and subscribe again if they still fetch the partition.
         lists.notify_sessions();
         lists.notify_consumers();
+        lists.notify_sync_listeners();
         for (_, done) in lists.commits.into_iter().chain(lists.syncs) {
             let _ = done.send(Err(error));
         }
@@ -266,6 +287,13 @@ impl Waiters {
 impl Lists {
     fn notify_sessions(&self) {
         notify(&self.watchers, SessionChanges::put);
+    }
+
+    fn notify_sync_listeners(&mut self) {
+        for (listener, key) in self.sync_listeners.drain(..) {
+            // The fetcher is gone if the broker is shutting down.
+            let _ = listener.send(key);
+        }
     }
 
     fn notify_consumers(&mut self) {

@@ -59,6 +59,7 @@ impl Writeback {
             self.worker.submit("writeback", Job::SyncClosedSegments(partition));
         }
         if self.is_paced
+            && log.config().flush_messages != Some(1)
             && let Some(range) = log.take_dirty(MIN_BYTES)
         {
             self.worker.submit("writeback", Job::Write(range, Instant::now() + DELAY));

@@ -4,7 +4,7 @@
 //! ([`disk`]). Each such crash state is recovered and compared with what the history's steps allow ([`oracle`]). The
 //! history then continues from one of them, so crashes also hit recovery, and a power cut can follow a kill.
 //!
-//! `CRASH_STATES=100000` sets the number of states, and `CRASH_SEED=7` the first seed.
+//! `CRASH_STATES=100000` sets the number of states of each test, and `CRASH_SEED=7` the first seed.
 
 mod disk;
 mod node;
@@ -18,15 +18,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use self::disk::{Crash, Disk};
-use self::node::{Node, Policy};
+use self::node::{Mode, Node, Policy};
 use self::oracle::Allowed;
 use self::rng::Rng;
 use self::workload::{Done, STEPS, Step, Workload};
 
 const CRASHES_PER_HISTORY: usize = 4;
 const STATES_PER_CRASH: usize = 20;
-/// Seeds that found a rare fault, by the number of [`STEPS`] with which they repeat their histories. They run whenever
-/// `CRASH_SEED` is not set.
+/// Seeds that found a rare fault, by the number of [`STEPS`] with which they repeat their histories. They run in the unsynced
+/// mode, unless `CRASH_SEED` is set.
 const RARE_SEEDS: [(usize, &[usize]); 2] =
     [(29, &[252, 267, 458, 510, 648, 694, 895, 1092, 1122, 1202]), (31, &[891, 893, 899, 998, 1198])];
 
@@ -36,6 +36,7 @@ type Counts = BTreeMap<String, usize>;
 struct History<'a> {
     rng: Rng,
     policy: Policy,
+    mode: Mode,
     steps: &'static [Step],
     /// The directory that the traced node runs in, and the one for crash states.
     dirs: [&'a Path; 2],
@@ -47,7 +48,7 @@ impl History<'_> {
     fn run(&mut self) -> Result<(), String> {
         let [live, _] = self.dirs;
         let mut disk = Disk::formatted();
-        let mut workload = Workload::new(self.policy, self.steps);
+        let mut workload = Workload::new(self.policy, self.mode, self.steps);
         for _ in 0..CRASHES_PER_HISTORY {
             disk.write_to(live);
             let first = disk.len();
@@ -95,7 +96,7 @@ impl History<'_> {
         };
         *self.counts.entry(kind.to_owned()).or_default() += 1;
         state.write_to(scratch);
-        no_panic(|| oracle::check(&Node::start(scratch, self.policy, allowed.epoch + 1)?, allowed))
+        no_panic(|| oracle::check(&Node::start(scratch, self.policy, self.mode, allowed.epoch + 1)?, allowed))
     }
 }
 
@@ -112,7 +113,16 @@ fn setting(name: &str, default: usize) -> usize {
 }
 
 #[test]
-fn every_crash_state_recovers_without_loss_holes_or_resurrected_records() {
+fn by_default_no_crash_loses_an_acknowledged_record() {
+    check_histories(Mode::Synced, &[]);
+}
+
+#[test]
+fn an_unsynced_log_recovers_without_holes_or_resurrected_records() {
+    check_histories(Mode::Unsynced, &RARE_SEEDS);
+}
+
+fn check_histories(mode: Mode, rare_seeds: &[(usize, &[usize])]) {
     if let Err(reason) = trace::record(|| Ok(())) {
         return crate::skip::skip("crash states", &reason);
     }
@@ -123,14 +133,14 @@ fn every_crash_state_recovers_without_loss_holes_or_resurrected_records() {
     let histories = setting("CRASH_STATES", 2_400).div_ceil(CRASHES_PER_HISTORY * STATES_PER_CRASH);
     let mut counts = Counts::new();
     let mut failures = Vec::new();
-    let rare = RARE_SEEDS.iter().flat_map(|(_, seeds)| seeds.iter().copied());
+    let rare = rare_seeds.iter().flat_map(|(_, seeds)| seeds.iter().copied());
     let rare = rare.filter(|seed| *seed >= histories && std::env::var_os("CRASH_SEED").is_none());
     for seed in (setting("CRASH_SEED", 0)..).take(histories).chain(rare) {
         let policy = Policy::ALL[seed % Policy::ALL.len()];
         let rng = Rng::new(seed as u64);
         let dirs = [&*live, &*scratch];
-        let steps = RARE_SEEDS.iter().find(|(_, seeds)| seeds.contains(&seed)).map_or(STEPS, |(n, _)| &STEPS[..*n]);
-        let mut history = History { rng, policy, steps, dirs, counts: &mut counts, log: Vec::new() };
+        let steps = rare_seeds.iter().find(|(_, seeds)| seeds.contains(&seed)).map_or(STEPS, |(n, _)| &STEPS[..*n]);
+        let mut history = History { rng, policy, mode, steps, dirs, counts: &mut counts, log: Vec::new() };
         if let Err(failure) = history.run() {
             println!("CRASH_SEED={seed} ({policy:?}): {failure}\n  {}\n", history.log.join("\n  "));
             failures.push(seed);

@@ -119,6 +119,9 @@ impl ConsumerGroup {
         let is_full_request = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
             && reported.is_some();
+        // librdkafka may repeat only an acknowledgement, and then take an assignment that the lost response had withdrawn.
+        let has_lost_response =
+            self.members.get(&id).is_some_and(|member| member.current.epoch != request.member_epoch);
         let old = self.members.get(replaced.as_ref().unwrap_or(&id)).map(|member| &member.metadata);
         let metadata = updated(old.cloned().unwrap_or_default(), &mut request, &client);
         if replaced.is_some() || old != Some(&metadata) {
@@ -145,7 +148,7 @@ impl ConsumerGroup {
             || self.regexes.has_unresolved();
         let interval_ms = cx.config.consumer.heartbeat_interval_ms;
         // After a timeout, librdkafka repeats a short request. Kafka then never sends the lost assignment again.
-        let assignment = (has_changed || is_full_request || !member.has_acknowledged).then(|| {
+        let assignment = (has_changed || is_full_request || has_lost_response || !member.has_acknowledged).then(|| {
             let topics = by_topic(current.assigned.keys()).into_iter();
             let topics = topics.map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
             Assignment { topic_partitions: topics.collect() }

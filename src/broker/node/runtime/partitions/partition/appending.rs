@@ -15,7 +15,6 @@ use logbus_client::PLAN_TOPIC;
 use logbus_log::producers::{AppendOrigin, ProducerRefusal};
 use logbus_log::{AppendError, Log};
 use logbus_model::{ErrorCode, LeaderEpoch, TimestampMs};
-use logbus_state::group_commit::Announcement;
 use logbus_state::partition::Acks;
 use logbus_state::produce::{AcceptedBatch, ProduceRefusal, TransactionTerms, validate_record_set};
 use logbus_tiering::METADATA_TOPIC;
@@ -204,21 +203,15 @@ impl Partition {
     /// Submits the partition to the flusher if its appends need a sync and it is not queued yet, or wakes the flusher
     /// that is waiting for these appends.
     pub(super) fn notify_flusher(self: &Arc<Self>, mut inner: AppendGuard<'_>) {
-        let announcement = inner.commits.announce();
+        let announcement = inner.announce();
         drop(inner);
-
-        match announcement {
-            Announcement::Nobody => {}
-            Announcement::Flusher => self.home.load().flusher.submit(Arc::clone(self)),
-            Announcement::Gathered => _ = self.gathered.notify_one(),
-        }
+        self.submit_to_flusher(announcement);
     }
 
     /// Submits a new leader to the flusher if it has not synced what it appended as a follower.
     pub(crate) fn sync_inherited_records(self: &Arc<Self>) {
-        if self.inner.lock_for_read().commits.announce() == Announcement::Flusher {
-            self.home.load().flusher.submit(Arc::clone(self));
-        }
+        let announcement = self.inner.lock_for_read().announce();
+        self.submit_to_flusher(announcement);
     }
 
     /// Writes one validated batch to the log, and returns what its response must wait for.
@@ -234,8 +227,6 @@ impl Partition {
         self.ensure_topic_id(inner).map_err(|failure| self.to_produce_error(inner, AppendError::Log(failure)))?;
 
         let (log_batch, options) = to_append(batch, origin);
-        let needs_sync = origin == AppendOrigin::Coordinator && self.has_synced_transaction(&[log_batch]);
-        let flush_messages = if needs_sync { Some(1) } else { inner.config.log.flush_messages };
         let written = self.timed(|| Log::append_shared(inner, &[log_batch], epoch, now, &options));
         let info = written.map_err(|error| self.to_produce_error(inner, error))?;
 
@@ -243,11 +234,9 @@ impl Partition {
         if origin == AppendOrigin::Client && !info.duplicate {
             inner.clients.get_or_insert_default().traffic.record_write(batch.bytes.len(), batch.header.record_count);
         }
-        let must_wait = inner.register_append(&info, batch.bytes.len(), flush_messages);
+        let must_wait = inner.register_append(&info, batch.bytes.len());
         self.after_append(inner, batch.bytes.len())?;
 
-        // Internal appends wait for the whole ISR, which already includes the local sync if one is required.
-        let must_wait = must_wait && origin == AppendOrigin::Client;
         Ok(inner.appended(&info, batch.header.record_count, acks, must_wait))
     }
 
@@ -262,7 +251,9 @@ impl Partition {
         self.mark_active(inner);
         self.report_appended_locked(inner, REPORT_BYTES)
             .map_err(|error| self.to_produce_error(inner, AppendError::Log(error)))?;
-        inner.waiters.log_grew();
+        if !inner.commits.hold_back_followers() {
+            inner.waiters.log_grew();
+        }
 
         // The time is only needed for follower lag, so skip reading the clock if there are no followers.
         let now = if inner.state.followers().is_empty() { TimestampMs::NONE } else { TimestampMs::steady() };

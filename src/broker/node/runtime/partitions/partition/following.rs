@@ -5,11 +5,11 @@ mod catch_up;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
 use super::lock::AppendGuard;
-use super::{Inner, Partition, run_blocking};
+use super::{Inner, Partition};
+use crate::runtime::partitions::waiters::SyncListener;
 use crate::runtime::storage::page_cache::REPORT_BYTES;
 use crate::runtime::support::log_limit::limited;
 use logbus_log::files::{FileKind, segment_file_name};
@@ -88,45 +88,40 @@ impl Partition {
         self.inspect().log.start_offset()
     }
 
-    /// Applies the leader's fetch response. `now` is the monotonic time used for backoff; the log uses wall-clock time.
-    pub(crate) fn apply_fetch_response(
-        self: &Arc<Self>,
-        state: &mut FollowerState,
-        sent: &Position,
-        response: &LeaderResponse,
-        now: TimestampMs,
-        backoff_ms: i64,
-    ) -> FollowerOutcome {
-        let (outcome, needs_sync) = self.apply_without_sync(state, sent, response, now, backoff_ms);
-
-        if needs_sync && let Err(error) = run_blocking(|| self.sync(TimestampMs::now(), |_| Ok(()))) {
-            // The next fetch must not report these records to the leader as safely stored.
-            self.on_storage_error(&error);
-            state.append_failed(AppendFailure::Storage, now, backoff_ms);
-            return FollowerOutcome::Failed;
+    /// Starts the sync that `flush.messages` requires before the records in the log are acknowledged. If some are waiting
+    /// for one, returns the offset of the first, and notifies `listener` when a sync ends.
+    pub(crate) fn sync_as_follower(self: &Arc<Self>, listener: &SyncListener) -> Option<Offset> {
+        let mut inner = self.inner.lock_for_read();
+        inner.register_unsynced_records();
+        let end = inner.log.end_offset();
+        let synced_offset = inner.commits.counted_end(end);
+        if synced_offset == end {
+            return None;
         }
-        outcome
+
+        inner.waiters.add_sync_listener(listener, self.replica_key());
+        let announcement = inner.announce();
+        drop(inner);
+
+        self.submit_to_flusher(announcement);
+        Some(synced_offset)
     }
 
-    /// Returns whether `flush.messages` requires a sync before a fetch acknowledges the records in the log.
-    pub(crate) fn is_sync_due(&self) -> bool {
-        self.inner.lock_for_read().is_sync_due()
+    /// Returns whether the syncs of the log directory take so long that nothing else should wait for them.
+    pub(crate) fn has_slow_syncs(&self) -> bool {
+        self.home.load().flusher.is_slow()
     }
 
-    /// Starts a sync on the threads of the log directory. The receiver gets an error if it fails.
-    pub(crate) fn begin_follower_sync(self: &Arc<Self>) -> oneshot::Receiver<()> {
-        self.home.load().flusher.submit_follower(Arc::clone(self))
-    }
-
-    /// Like [`Partition::apply_fetch_response`], but only returns whether the log needs a sync before the next fetch.
-    pub(crate) fn apply_without_sync(
+    /// Applies the leader's fetch response. `now` is the monotonic time used for backoff; the log uses wall-clock time.
+    /// The next fetch may acknowledge only what [`Partition::sync_as_follower`] allows.
+    pub(crate) fn apply_fetch_response(
         &self,
         state: &mut FollowerState,
         sent: &Position,
         response: &LeaderResponse,
         now: TimestampMs,
         backoff_ms: i64,
-    ) -> (FollowerOutcome, bool) {
+    ) -> FollowerOutcome {
         // A follower may become the leader, so it validates what it replicates. As for a producer's batch, this happens
         // outside the lock.
         let checked =
@@ -134,27 +129,23 @@ impl Partition {
 
         let mut inner = self.inner.lock_for_append();
         if !inner.follows_in(sent.leader_epoch) || self.is_offline() {
-            return (FollowerOutcome::Gone, false);
+            return FollowerOutcome::Gone;
         }
 
         let cut = self.truncate_corruption(&mut inner, state, now);
         inner.awaits_repair = cut.is_some() && inner.log.end_offset() < response.high_watermark;
         if let Some(cut) = cut {
-            return (cut, false);
+            return cut;
         }
 
         match state.on_response(sent, &response.outcome, &inner.log, now, backoff_ms) {
             Action::Append => {
                 let checked = checked.map(|batches| self.retain_current_epoch(state, batches, now, backoff_ms));
-                let (outcome, has_synced_transaction) =
-                    self.append_fetched(&mut inner, state, response, checked, now, backoff_ms);
-
-                // Even an append that failed may have written some of its batches.
-                (outcome, has_synced_transaction || (inner.is_sync_due() && !self.is_offline()))
+                self.append_fetched(&mut inner, state, response, checked, now, backoff_ms)
             }
             action => {
                 let leader_end = response.outcome.diverging.map(|(_, end)| end);
-                (self.truncate(&mut inner, state, action, leader_end, now, backoff_ms), false)
+                self.truncate(&mut inner, state, action, leader_end, now, backoff_ms)
             }
         }
     }
@@ -194,7 +185,6 @@ impl Partition {
         batches
     }
 
-    /// Also returns whether the batches belong to a transaction that must survive a power cut.
     fn append_fetched(
         &self,
         inner: &mut AppendGuard<'_>,
@@ -203,24 +193,24 @@ impl Partition {
         checked: Result<Vec<BatchToAppend<'_>>, BatchError>,
         now: TimestampMs,
         backoff_ms: i64,
-    ) -> (FollowerOutcome, bool) {
+    ) -> FollowerOutcome {
         if state.position().offset != inner.log.end_offset() {
             // The log end offset changed since the request, so the fetched records no longer fit.
             state.appended(&inner.log);
-            return (FollowerOutcome::Nothing, false);
+            return FollowerOutcome::Nothing;
         }
         let appended = match checked {
             Ok(batches) if !batches.is_empty() && self.check_free_space().is_err() => {
                 self.back_off_for_space(state, now, backoff_ms);
                 // The leader's log start offset may free space.
                 return match self.update_watermarks(inner, response) {
-                    Ok(()) => (FollowerOutcome::Appended(0), false),
-                    Err(failure) => (self.handle_follower_error(inner, state, &failure, now), false),
+                    Ok(()) => FollowerOutcome::Appended(0),
+                    Err(failure) => self.handle_follower_error(inner, state, &failure, now),
                 };
             }
             Ok(batches) if inner.config.compaction.is_some() => {
                 match self.truncate_for_compaction(inner, response, &batches) {
-                    Ok(true) => return (self.after_truncation(inner, state), false),
+                    Ok(true) => return self.after_truncation(inner, state),
                     Ok(false) => self.append_batches(inner, &batches, TimestampMs::now()),
                     Err(failure) => Err(AppendError::Log(failure)),
                 }
@@ -229,31 +219,31 @@ impl Partition {
             Err(error) => Err(AppendError::Batch(error)),
         };
         match appended {
-            Ok((bytes, has_synced_transaction)) => {
+            Ok(bytes) => {
                 state.appended(&inner.log);
                 match self.update_watermarks(inner, response) {
-                    Ok(()) => (FollowerOutcome::Appended(bytes), has_synced_transaction),
-                    Err(failure) => (self.handle_follower_error(inner, state, &failure, now), false),
+                    Ok(()) => FollowerOutcome::Appended(bytes),
+                    Err(failure) => self.handle_follower_error(inner, state, &failure, now),
                 }
             }
             Err(AppendError::Log(failure)) if failure.is_full() => {
                 // Some of the batches may have been appended.
                 state.appended(&inner.log);
                 self.disk_full_error();
-                (self.back_off_for_space(state, now, backoff_ms), false)
+                self.back_off_for_space(state, now, backoff_ms)
             }
             Err(AppendError::Log(failure)) if self.is_short_of_files(inner, &failure) => {
                 state.appended(&inner.log);
                 state.delay(now, backoff_ms);
-                (FollowerOutcome::Nothing, false)
+                FollowerOutcome::Nothing
             }
-            Err(AppendError::Log(failure)) => (self.handle_follower_error(inner, state, &failure, now), false),
+            Err(AppendError::Log(failure)) => self.handle_follower_error(inner, state, &failure, now),
             Err(error) => {
                 limited!(warn, partition = %self.name(), offset = %state.position().offset, error = %error, "cannot append the records fetched from the leader; fetching them again");
                 // Some of the batches may have been appended.
                 state.appended(&inner.log);
                 state.append_failed(AppendFailure::Records, now, backoff_ms);
-                (FollowerOutcome::Nothing, false)
+                FollowerOutcome::Nothing
             }
         }
     }
@@ -268,8 +258,8 @@ impl Partition {
         inner: &mut AppendGuard<'_>,
         batches: &[BatchToAppend<'_>],
         now: TimestampMs,
-    ) -> Result<(u64, bool), AppendError> {
-        let Some(first) = batches.first() else { return Ok((0, false)) };
+    ) -> Result<u64, AppendError> {
+        let Some(first) = batches.first() else { return Ok(0) };
         self.ensure_topic_id(inner)?;
         let end = inner.log.end_offset();
         let is_empty = inner.log.start_offset() == end;
@@ -286,7 +276,7 @@ impl Partition {
 
         self.mark_active(inner);
         self.report_appended_locked(inner, REPORT_BYTES)?;
-        Ok((bytes, self.has_synced_transaction(batches)))
+        Ok(bytes)
     }
 
     fn update_watermarks(&self, inner: &mut Inner, response: &LeaderResponse) -> Result<(), LogError> {

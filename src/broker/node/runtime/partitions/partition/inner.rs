@@ -7,7 +7,7 @@ use super::{Appended, Inner};
 use crate::runtime::partitions::waiters::Durable;
 use logbus_log::{AppendInfo, Log};
 use logbus_model::{Offset, TimestampMs};
-use logbus_state::group_commit;
+use logbus_state::group_commit::{self, Announcement};
 use logbus_state::partition::{Acks, Isolation};
 
 impl Inner {
@@ -51,35 +51,46 @@ impl Inner {
     }
 
     /// Registers an append with the group commit. Returns whether its response must wait for a sync.
-    pub(super) fn register_append(&mut self, info: &AppendInfo, bytes: usize, flush_messages: Option<u64>) -> bool {
+    pub(super) fn register_append(&mut self, info: &AppendInfo, bytes: usize) -> bool {
         let first = info.first_offset;
         let end = info.last_offset.next();
         if info.duplicate {
             return self.commits.is_waiting(first, end);
         }
 
-        let append = group_commit::Append { first, end, bytes };
-        self.commits.appended(append, self.log.recovery_point(), flush_messages)
+        let unacknowledged = self.waiters.unacknowledged() as u32;
+        let append = group_commit::Append { first, end, bytes, unacknowledged };
+        self.commits.appended(append, self.log.recovery_point(), self.config.log.flush_messages)
     }
 
-    /// Returns whether `flush.messages` requires a sync of the records in the log.
-    pub(super) fn is_sync_due(&self) -> bool {
-        self.log.made().is_some_and(is_sync_due)
-    }
-
-    /// Treats the records that a new leader has not synced as an append that waits for its sync.
+    /// Registers the records that this replica has appended as a follower, so that they count only once they are synced.
     pub(super) fn register_unsynced_records(&mut self) {
-        if self.is_sync_due() {
-            let first = self.log.recovery_point();
-            let append = group_commit::Append { first, end: self.log.end_offset(), bytes: 0 };
-            self.commits.appended(append, first, Some(1));
+        self.commits.replicated(self.log.end_offset(), self.log.recovery_point(), self.config.log.flush_messages);
+    }
+
+    /// Returns the notification that the flusher needs for the waiting appends, if any.
+    pub(super) fn announce(&mut self) -> Option<Announcement> {
+        if !self.commits.has_waiting_appends() {
+            return None;
+        }
+
+        let announcement = self.commits.announce(Instant::now());
+        self.release_followers();
+        announcement
+    }
+
+    /// Wakes the followers for the appends that were held back until more had arrived.
+    pub(super) fn release_followers(&mut self) {
+        if self.commits.release_followers() {
+            self.waiters.log_grew();
         }
     }
 
     /// Builds the result of an append, with waiters for the sync and the commit if they are still pending.
     pub(super) fn appended(&mut self, info: &AppendInfo, records: i32, acks: Acks, must_wait: bool) -> Appended {
         let end = info.last_offset.next();
-        let awaits_sync = must_wait && acks != Acks::None;
+        // The high watermark waits for the leader's sync, so a commit includes it.
+        let awaits_sync = must_wait && acks == Acks::Leader;
         let awaits_commit = acks == Acks::All && self.state.high_watermark() < end;
 
         Appended {
@@ -105,6 +116,9 @@ impl Inner {
     pub(super) fn on_high_watermark_advanced(&mut self, appended: usize) {
         let high_watermark = self.state.high_watermark();
         self.log.on_high_watermark(high_watermark);
+        if self.commits.awaits_commit(high_watermark) {
+            self.commits.committed(Instant::now());
+        }
         let outcome = self.state.check_enough_replicas(self.config.min_insync);
         self.waiters.committed(high_watermark, outcome);
 
@@ -119,12 +133,11 @@ impl Inner {
         }
     }
 
-    /// Handles a successful sync. Returns the waiters that are now durable, and whether another sync is needed.
-    pub(super) fn sync_succeeded(&mut self) -> (Durable, bool) {
-        let covered = self.commits.sync_succeeded(Instant::now());
-        let Some(up_to) = covered.up_to else { return (Durable::default(), covered.again) };
+    /// Handles a successful sync. Returns the waiters that are now durable.
+    pub(super) fn sync_succeeded(&mut self) -> Durable {
+        let Some(covered) = self.commits.sync_succeeded(Instant::now()) else { return Durable::default() };
         self.maybe_advance_high_watermark(covered.bytes, TimestampMs::steady());
-        (self.waiters.durable(up_to), covered.again)
+        self.waiters.durable(covered.up_to)
     }
 }
 

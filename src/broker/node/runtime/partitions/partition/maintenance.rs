@@ -6,9 +6,9 @@ use std::time::Instant;
 use parking_lot::MutexGuard;
 
 use super::{Inner, MARK_EVERY, Partition};
-use crate::runtime::partitions::waiters::Durable;
 use logbus_log::{DeletedSegment, FlushTicket, Log, LogError, UnsyncedChanges};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
+use logbus_state::group_commit::Announcement;
 
 impl Partition {
     /// Reports the partition as active to maintenance, and requests a written-offset checkpoint if one is due. That
@@ -96,14 +96,6 @@ impl Partition {
         Ok(None)
     }
 
-    /// Waits briefly for more appends, so that the next sync covers them too.
-    pub(crate) fn gather(&self) {
-        let mut inner = self.inner.lock();
-        while let Some(until) = inner.commits.linger_until(Instant::now()) {
-            self.gathered.wait_until(&mut inner, until);
-        }
-    }
-
     /// Calls `prepare`, and then syncs the log's current contents. The partition lock is not held during the sync, so
     /// appends continue. Afterwards the appends that waited for it complete and become visible to readers.
     ///
@@ -143,29 +135,61 @@ impl Partition {
         prepare: impl FnOnce(&mut Log) -> Result<(), LogError>,
         write_out: impl FnOnce(&FlushTicket) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
-        let covered = {
-            let _guard = syncing;
-            let ticket = {
-                let mut inner = self.inner.lock();
-                prepare(&mut inner.log)?;
-                let ticket = inner.log.flush_ticket()?;
-                inner.commits.sync_begins(Instant::now());
-                unlock_and_free_blocks(inner);
-                ticket
-            };
-            let started = Instant::now();
-            let synced = ticket.as_ref().map(write_out);
-            if synced.is_some() {
-                self.home.load().syncs.add(started.elapsed());
-            }
-            let mut inner = self.inner.lock();
-            if let (Some(ticket), Some(synced)) = (&ticket, synced) {
-                inner.log.flushed(ticket, synced, now)?;
-            }
-            inner.sync_succeeded()
-        };
-        self.complete_sync(covered);
+        let ticket = self.begin_sync(|log| prepare(log).and_then(|()| log.flush_ticket()))?;
+        let synced = ticket.as_ref().map_or(Ok(()), |ticket| self.timed_sync(|| write_out(ticket)));
+        self.end_sync(syncing, ticket.as_ref(), synced, now)
+    }
+
+    /// Begins a sync of the log's current contents. The caller must hold `syncing`.
+    pub(super) fn begin_sync(
+        &self,
+        ticket_of: impl FnOnce(&mut Log) -> Result<Option<FlushTicket>, LogError>,
+    ) -> Result<Option<FlushTicket>, LogError> {
+        let mut inner = self.inner.lock();
+        let ticket = inner.log.made_mut().map_or(Ok(None), ticket_of)?;
+
+        inner.commits.sync_begins(Instant::now());
+        inner.release_followers();
+        unlock_and_free_blocks(inner);
+        Ok(ticket)
+    }
+
+    /// Runs a sync, and records its time for the log directory.
+    pub(super) fn timed_sync<T>(&self, sync: impl FnOnce() -> T) -> T {
+        let started = Instant::now();
+        let synced = sync();
+        self.home.load().syncs.add(started.elapsed());
+        synced
+    }
+
+    /// Records the result of a sync. It completes the waiters that the sync covered, and submits the partition to the
+    /// flusher if later appends are waiting.
+    pub(super) fn end_sync(
+        self: &Arc<Self>,
+        syncing: MutexGuard<'_, ()>,
+        ticket: Option<&FlushTicket>,
+        result: Result<(), LogError>,
+        now: TimestampMs,
+    ) -> Result<(), LogError> {
+        let mut inner = self.inner.lock();
+        if let Some(ticket) = ticket {
+            inner.log.flushed(ticket, result, now)?;
+        }
+        let durable = inner.sync_succeeded();
+        let announcement = inner.announce();
+        drop(inner);
+        drop(syncing);
+
+        self.submit_to_flusher(announcement);
+        durable.complete();
         Ok(())
+    }
+
+    /// Passes on what [`Inner::announce`] has returned. Call it without the partition's lock.
+    pub(super) fn submit_to_flusher(self: &Arc<Self>, announcement: Option<Announcement>) {
+        if let Some(announcement) = announcement {
+            self.home.load().flusher.submit(self, announcement);
+        }
     }
 
     /// Syncs the closed segments, as Kafka does after a roll. Errors are as for [`Partition::sync`].
@@ -175,24 +199,13 @@ impl Partition {
             return Ok(());
         };
 
-        let started = Instant::now();
-        let synced = ticket.sync();
-        self.home.load().syncs.add(started.elapsed());
+        let synced = self.timed_sync(|| ticket.sync());
 
         let inner = &mut *self.inner.lock();
         inner.log.flushed(&ticket, synced, TimestampMs::now())?;
         // The recovery point needs a checkpoint.
         self.mark_active(inner);
         Ok(())
-    }
-
-    /// Completes the waiters that a sync covered, and resubmits the partition to the flusher if later appends are
-    /// waiting.
-    pub(super) fn complete_sync(self: &Arc<Self>, (durable, again): (Durable, bool)) {
-        if again {
-            self.home.load().flusher.submit(Arc::clone(self));
-        }
-        durable.complete();
     }
 
     /// Records a sync of the log's file system. A log that was fenced meanwhile fails when it is closed.
@@ -205,8 +218,8 @@ impl Partition {
     ///
     /// # Errors
     /// Fails on an I/O error, in which case the directory must not be marked clean.
-    pub(crate) fn close_clean(self: &Arc<Self>, now: TimestampMs) -> Result<(), LogError> {
-        let covered = {
+    pub(crate) fn close_clean(&self, now: TimestampMs) -> Result<(), LogError> {
+        let durable = {
             let _guard = self.syncing.lock();
             let inner = &mut *self.inner.lock();
             let Some(log) = inner.log.made_mut() else { return Ok(()) };
@@ -214,7 +227,7 @@ impl Partition {
             log.close_clean(now)?;
             inner.sync_succeeded()
         };
-        self.complete_sync(covered);
+        durable.complete();
         Ok(())
     }
 

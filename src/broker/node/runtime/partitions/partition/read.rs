@@ -17,6 +17,10 @@ use logbus_state::partition::{FollowerFetch, Isolation, LogEnds, ReplicaEligibil
 /// completely cold index. If pages are evicted as fast as they are loaded, the read then blocks on the disk under the
 /// lock.
 const MAX_WARMED_POSITIONS: usize = 32;
+/// A larger range is verified in steps while it is sent, so that the disk and the network work at the same time.
+const MAX_EAGERLY_VERIFIED_BYTES: usize = 64 << 10;
+/// Maximum size of a cached range that is verified without handing the worker's other tasks to another thread.
+const MAX_INLINE_VERIFIED_BYTES: usize = 1 << 20;
 
 /// The parameters of a fetch from one partition.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +51,8 @@ pub(crate) struct FollowerRead {
     pub id: BrokerId,
     /// The broker epoch that the follower sent, or -1.
     pub broker_epoch: i64,
+    /// The end of its synced records, if it fetches ahead of them.
+    pub synced_offset: Option<Offset>,
     /// The follower's log start offset, or -1.
     pub log_start: Offset,
     /// The follower's ISR eligibility, according to the metadata.
@@ -101,7 +107,8 @@ impl From<ErrorCode> for LookupError {
 }
 
 impl Partition {
-    /// Reads for a fetch. No bytes are copied: the result is a file range.
+    /// Reads for a fetch. No bytes are copied: the result is a file range. If that is still unchecked, the caller must
+    /// verify it before it is served.
     ///
     /// # Errors
     /// Returns the error code for this partition in the fetch response.
@@ -125,15 +132,19 @@ impl Partition {
         self.inner.lock_for_read().clients.get_or_insert_default().traffic.record_read(bytes);
     }
 
-    /// Reads a range and verifies it, if that was not done before. Starts over if the log is truncated meanwhile.
+    /// Reads a range, and verifies it if it is small. Starts over if the log is truncated meanwhile.
+    ///
+    /// Corruption that is found while a range is sent can only close the connection. From then on, ranges of any size are
+    /// verified here, so that the client gets the valid batches and then an error code.
     fn read_checked(&self, request: &ReadRequest, is_counted: bool) -> Result<ReadResult, ErrorCode> {
         loop {
             let (mut result, truncations) = self.read_unchecked(request, is_counted)?;
 
             if let Some(slice) = &result.records
                 && slice.is_unchecked()
+                && (slice.len <= MAX_EAGERLY_VERIFIED_BYTES || slice.is_suspect())
             {
-                let Some(valid) = self.validate_range(slice, truncations)? else { continue };
+                let Some(valid) = self.verify_range(slice)? else { continue };
                 result.records = Some(valid);
             }
 
@@ -222,8 +233,9 @@ impl Partition {
             return Ok((result, truncations));
         }
 
+        let ReadRequest { offset, max_bytes, at_least_one, .. } = *request;
         let read =
-            inner.log.read_from(source, request.offset, request.max_bytes, result.readable_end, request.at_least_one);
+            inner.log.read_from(source, offset, max_bytes, result.readable_end, at_least_one, TimestampMs::now());
         let slice = read.map_err(|error| match error {
             ReadError::OutOfRange { .. } => LookupError::Failed(ErrorCode::OffsetOutOfRange),
             ReadError::Log(LogError::NotCached { path, position }) => LookupError::NotCached(path, position),
@@ -238,10 +250,6 @@ impl Partition {
             if is_counted {
                 inner.clients.get_or_insert_default().traffic.record_read(slice.len);
             }
-            if request.isolation == Isolation::Replica && inner.state.has_follower_stalled_at(request.offset) {
-                // The records may have changed on disk. The follower's next fetch then starts the repair.
-                inner.log.mark_unverified(&slice);
-            }
 
             // With a page cache limit, pages are evicted on purpose, so residency is checked on every read.
             let hot = slice.hot && self.background.page_cache.is_none();
@@ -253,25 +261,29 @@ impl Partition {
         Ok((result, truncations))
     }
 
-    /// Validates an unverified range, and returns its valid prefix. This may read from disk, so it does not hold the
-    /// lock. Returns `None` if the log was truncated in the meantime, because the range may now hold other records.
-    #[cold]
-    pub(super) fn validate_range(&self, slice: &FileSlice, truncations: u64) -> Result<Option<FileSlice>, ErrorCode> {
+    /// Verifies an unchecked range, and returns its valid prefix. This may read from disk, so it does not hold the lock.
+    /// Returns `None` if a truncation has interfered, because the range may now hold other records.
+    pub(crate) fn verify_range(&self, slice: &FileSlice) -> Result<Option<FileSlice>, ErrorCode> {
+        if slice.len <= MAX_INLINE_VERIFIED_BYTES
+            && let Some(verified) = slice.verify_cached()
+            && let (valid, None) = slice.split(verified)
+        {
+            return Ok(Some(valid));
+        }
+
         let dir = self.log_dir().join(self.name().to_string());
-        let valid = run_blocking(|| slice.check(&dir));
+        let verified = run_blocking(|| slice.verify(&dir));
+        if let Some(page_cache) = &self.background.page_cache {
+            page_cache.read(slice.into());
+        }
 
         let mut inner = self.inner.lock_for_read();
-        if inner.log.cuts() != truncations {
+        if slice.predates(inner.log.cuts()) {
             return Ok(None);
         }
-        match valid {
-            Ok(bytes) => {
-                let valid = slice.first(bytes);
-                inner.log.mark_verified(&valid);
-                Ok(Some(valid))
-            }
-            Err(error) => Err(self.on_read_error_locked(&mut inner, &error)),
-        }
+        let verified = verified.map_err(|error| self.on_read_error_locked(&mut inner, &error))?;
+        let (valid, _) = slice.split(verified);
+        Ok(Some(valid))
     }
 
     /// Compares the aborted transactions of a fetched range with their markers, unless that was done before. Returns
@@ -312,6 +324,7 @@ impl Partition {
             follower: follower.id,
             broker_epoch: follower.broker_epoch,
             offset: request.offset,
+            synced_offset: follower.synced_offset,
             log_start: follower.log_start,
             knows_epoch: request.current_epoch != LeaderEpoch::NONE,
         };
@@ -401,7 +414,7 @@ impl Partition {
     /// the meantime.
     pub(super) fn read_verified(&self, slice: &FileSlice) -> Result<Vec<u8>, LogError> {
         let dir = self.log_dir().join(self.name.to_string());
-        let mut bytes = vec![0; slice.check_all(&dir)?];
+        let mut bytes = vec![0; slice.verify(&dir)?.len];
         slice.read_exact_at(&mut bytes, 0).map_err(|source| LogError::Io { action: "read", path: dir, source })?;
         Ok(bytes)
     }

@@ -1,6 +1,8 @@
 //! Tests appends that must be durable before they are acknowledged: what producers and readers see before, during and
 //! after a sync.
 
+use std::path::Path;
+
 use bytes::Bytes;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -15,6 +17,7 @@ use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite, TimestampT
 
 mod combining;
 mod leading;
+mod rounds;
 
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 const ME: BrokerId = BrokerId(1);
@@ -40,7 +43,28 @@ fn fixture(flush_messages: u64, isr: &[i32]) -> Fixture {
 }
 
 fn fixture_in(root: tempfile::TempDir, presence: LogPresence, flush_messages: u64, isr: &[i32]) -> Fixture {
-    let name = TopicPartition::new(TopicName::new("t").unwrap(), 0);
+    let home = home_in(root.path(), 0);
+    Fixture { _root: root, partition: partition_in(home, 0, presence, flush_messages, isr) }
+}
+
+fn home_in(log_dir: &Path, flusher_threads: usize) -> Arc<LogDirContext> {
+    Arc::new(LogDirContext {
+        log_dir: log_dir.into(),
+        flusher: Arc::new(Flusher::new(log_dir, flusher_threads)),
+        room: Arc::default(),
+        syncs: Arc::default(),
+        topic_ids: Default::default(),
+    })
+}
+
+fn partition_in(
+    home: Arc<LogDirContext>,
+    index: i32,
+    presence: LogPresence,
+    flush_messages: u64,
+    isr: &[i32],
+) -> Arc<Partition> {
+    let name = TopicPartition::new(TopicName::new("t").unwrap(), index);
     let log_config = Arc::new(LogConfig { flush_messages: Some(flush_messages), ..LogConfig::default() });
     let isr: logbus_state::metadata::Replicas = isr.iter().map(|&id| BrokerId(id)).collect();
     let assignment =
@@ -65,17 +89,8 @@ fn fixture_in(root: tempfile::TempDir, presence: LogPresence, flush_messages: u6
         compaction: None,
     });
     let state = PartitionState::new(ME, assignment, Offset::ZERO);
-    let flusher = Arc::new(Flusher::new(0, |_| {}));
-    let home = Arc::new(LogDirContext {
-        log_dir: root.path().into(),
-        flusher,
-        room: Arc::default(),
-        syncs: Arc::default(),
-        topic_ids: Default::default(),
-    });
     let background = Background { maintenance: Arc::default(), page_cache: None, proposals: Arc::default() };
-    let partition = Partition::new(name, Uuid(1), presence, state, config, home, Arc::new(background));
-    Fixture { _root: root, partition: Arc::new(partition) }
+    Arc::new(Partition::new(name, Uuid(1), presence, state, config, home, Arc::new(background)))
 }
 
 fn batch(sequence: Option<i32>) -> Bytes {
@@ -143,7 +158,7 @@ fn append_is_acknowledged_and_visible_once_durable() {
     assert_eq!(t.visible(), 0);
     t.sync();
     assert_eq!(state(&mut one.durable), Ok(Ok(())));
-    assert_eq!((state(&mut all.durable), state(&mut all.commit)), (Ok(Ok(())), Ok(Ok(()))));
+    assert_eq!(state(&mut all.commit), Ok(Ok(())));
     assert_eq!(t.visible(), 2);
     assert_eq!(t.partition.lock().log.recovery_point(), Offset(2));
 }
@@ -180,10 +195,7 @@ fn failed_sync_fails_all_waiters_and_later_retries() {
     let mut all = t.produce(Acks::All).unwrap();
     t.fail_to_sync();
     let error = Ok(Err(ErrorCode::KafkaStorageError));
-    assert_eq!(
-        (state(&mut one.durable), state(&mut all.durable), state(&mut all.commit)),
-        (error.clone(), error.clone(), error)
-    );
+    assert_eq!((state(&mut one.durable), state(&mut all.commit)), (error.clone(), error));
     assert!(t.partition.is_offline());
     assert_eq!(t.send(record, Acks::Leader).unwrap_err(), ErrorCode::KafkaStorageError, "the producer's retry fails");
     assert!(t.partition.sync(NOW, |_| Ok(())).is_err(), "a second sync must not succeed");
@@ -209,7 +221,6 @@ fn acks_all_waits_for_the_followers_as_well() {
     let t = fixture(1, &[1, 2]);
     let mut all = t.produce(Acks::All).unwrap();
     t.sync();
-    assert_eq!(state(&mut all.durable), Ok(Ok(())));
     assert_eq!(state(&mut all.commit), Err(TryRecvError::Empty));
     assert_eq!(t.visible(), 0);
 }
@@ -311,42 +322,60 @@ fn rereads_a_range_that_is_truncated_during_validation() {
     let t = fixture(1000, &[1]);
     (0..2).for_each(|_| drop(t.produce(Acks::Leader).unwrap()));
     let t = t.restart();
-    let (response, cuts) = t.partition.read_unchecked(&FROM_THE_START, true).unwrap();
+    let (response, _) = t.partition.read_unchecked(&FROM_THE_START, true).unwrap();
     let slice = response.records.unwrap();
     assert!(slice.is_unchecked());
     t.partition.lock().log.truncate_to(Offset(1), NOW).unwrap();
-    assert!(t.partition.validate_range(&slice, cuts).unwrap().is_none());
+    assert!(t.partition.verify_range(&slice).unwrap().is_none());
     assert!(!t.partition.is_offline(), "the disk did not fail");
     let left = t.partition.read(&FROM_THE_START).unwrap().records.unwrap();
     assert_eq!(left.len, slice.len / 2);
 }
 
-#[test]
-fn only_a_follower_that_keeps_fetching_one_offset_makes_the_leader_verify_what_it_wrote() {
-    let t = fixture(1000, &[1, 2]);
-    (0..2).for_each(|_| drop(t.produce(Acks::Leader).unwrap()));
+/// Changes the last byte of the partition's segment, and returns the segment's size.
+fn damage_last_batch(t: &Fixture) -> usize {
     let segment = t.partition.log_dir().join("t-0/00000000000000000000.log");
     let mut bytes = std::fs::read(&segment).unwrap();
     *bytes.last_mut().unwrap() ^= 1;
     std::fs::write(&segment, &bytes).unwrap();
-    let fetch = |offset: i64, after_ms: i64| {
-        let standing = logbus_state::partition::ReplicaEligibility { epoch: Some(5), active: true };
-        let follower =
-            FollowerRead { id: BrokerId(2), broker_epoch: 5, log_start: Offset::ZERO, standing, now: NOW + after_ms };
-        let request = ReadRequest {
-            offset: Offset(offset),
-            isolation: Isolation::Replica,
-            follower: Some(follower),
-            ..FROM_THE_START
+    bytes.len()
+}
+
+#[test]
+fn a_batch_that_changes_after_it_was_written_and_read_is_not_served() {
+    for (isr, isolation, code) in [
+        (&[1][..], Isolation::ReadUncommitted, ErrorCode::CorruptMessage),
+        (&[1, 2], Isolation::Replica, ErrorCode::NotLeaderOrFollower),
+    ] {
+        let t = fixture(1000, isr);
+        (0..2).for_each(|_| drop(t.produce(Acks::Leader).unwrap()));
+        let fetch = |offset: i64| {
+            let request = ReadRequest { offset: Offset(offset), isolation, ..FROM_THE_START };
+            t.partition.read(&request).map(|result| result.records.unwrap().len)
         };
-        t.partition.read(&request).map(|result| result.records.unwrap().len)
-    };
-    for after_ms in [0, 1, 2, 10_000] {
-        assert_eq!(fetch(0, after_ms), Ok(bytes.len()), "after {after_ms} ms");
+        let intact = fetch(0).unwrap();
+
+        assert_eq!(damage_last_batch(&t), intact);
+        assert_eq!(fetch(0), Ok(intact / 2), "the intact batch is still served");
+        assert_eq!(fetch(1), Err(code));
+        assert!(t.partition.has_damage());
     }
-    assert_eq!(fetch(0, 10_001), Ok(bytes.len() / 2), "the intact batch is still served");
-    assert_eq!(fetch(1, 10_002), Err(ErrorCode::NotLeaderOrFollower));
-    assert!(t.partition.has_damage());
+}
+
+#[test]
+fn a_large_range_is_left_to_its_sender_until_the_log_is_known_to_be_corrupt() {
+    let t = fixture(10_000, &[1]);
+    (0..1000).for_each(|_| drop(t.produce(Acks::Leader).unwrap()));
+    let size = damage_last_batch(&t);
+    let read = || t.partition.read(&ReadRequest { max_bytes: size, ..FROM_THE_START }).unwrap().records.unwrap();
+
+    let all = read();
+    assert_eq!((all.len, all.is_unchecked()), (size, true));
+    let (valid, rest) = all.split(all.verify(Path::new("")).unwrap());
+    assert_eq!(t.partition.verify_range(&rest.unwrap()).unwrap_err(), ErrorCode::CorruptMessage);
+
+    let again = read();
+    assert_eq!((again.len, again.is_unchecked()), (valid.len, false));
 }
 
 #[test]

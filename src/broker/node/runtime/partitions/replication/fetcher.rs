@@ -5,23 +5,28 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::appends::{Applied, PendingAppends};
 use super::checkpoints::PendingCheckpoints;
-use super::leader::{FetchFailure, end_wait, leader_response, list_offset, send_fetch, start_from_tiered_storage};
+use super::leader::{
+    FetchFailure, end_wait, leader_response, list_offset, send_fetch, send_sync_report, start_from_tiered_storage,
+};
 use super::stats::FetcherStats;
+use super::syncs::PendingSyncs;
 use super::{Replication, ReplicationSettings, Throttles, request};
 use crate::runtime::cluster::metadata::MetadataCache;
 use crate::runtime::cluster::peers::adaptive_timeout::AdaptiveTimeout;
 use crate::runtime::cluster::peers::channel::Channel;
 use crate::runtime::cluster::peers::connector::Connector;
+use crate::runtime::partitions::partition::flusher::Handover;
 use crate::runtime::partitions::partition::{FollowerOutcome, Partition};
 use crate::runtime::partitions::replicas::Replicas;
 use logbus_client::Connection;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicPartition, address};
+use logbus_state::fetch_session::PartitionFetchParams;
 use logbus_state::replication::{FetcherSession, FollowerState, ReplicaKey, Throttle, Want};
 use logbus_wire::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
 
@@ -107,8 +112,9 @@ pub(super) struct Fetcher {
     failures: u32,
     fetch_timeout: AdaptiveTimeout,
     appends: PendingAppends,
-    /// The syncs that must finish before the next fetch.
-    syncs: Vec<(ReplicaKey, oneshot::Receiver<()>)>,
+    syncs: PendingSyncs,
+    /// Whether the leader has shown on this connection that it accepts a synced offset beside the fetch offset.
+    may_fetch_ahead: bool,
     /// The last partition that returned records. If the leader keeps no session, the next request starts after it.
     last_served: Option<ReplicaKey>,
     checkpoints: PendingCheckpoints,
@@ -154,7 +160,8 @@ impl Fetcher {
             failures: 0,
             fetch_timeout: AdaptiveTimeout::new(max_wait + INITIAL_RESPONSE_TIMEOUT, settings.socket_timeout),
             appends: PendingAppends::new(Arc::clone(settings), own_sender),
-            syncs: Vec::new(),
+            syncs: PendingSyncs::new(),
+            may_fetch_ahead: false,
             last_served: None,
             checkpoints: PendingCheckpoints::default(),
             dir_failures: manager.replicas.dir_failures(),
@@ -200,7 +207,12 @@ impl Fetcher {
                     continue;
                 }
             };
-            self.wait_for_syncs().await;
+            if let Some(until) = self.sync_deadline() {
+                if !self.wait_for_syncs(until).await {
+                    return;
+                }
+                continue;
+            }
             let request = self.next_request(throttled_ms);
 
             let sent_at = Instant::now();
@@ -220,6 +232,7 @@ impl Fetcher {
                             }
                             deferred.push(command);
                         }
+                        synced = self.syncs.ended() => self.report_syncs(&connection, synced),
                     }
                 }
             };
@@ -237,21 +250,60 @@ impl Fetcher {
         }
     }
 
-    /// Waits for the syncs, because a fetch acknowledges the records before its offset. They run concurrently, so that
-    /// a response with many partitions does not take many times as long.
-    async fn wait_for_syncs(&mut self) {
-        while let Some((key, synced)) = self.syncs.pop() {
-            if synced.await.is_err() {
-                self.handle_outcome(key, FollowerOutcome::Failed);
+    /// Returns the time until which the fetcher waits for syncs, or `None` if it may fetch now.
+    fn sync_deadline(&self) -> Option<Instant> {
+        let fetch_ahead_at = self.syncs.fetch_ahead_at()?;
+        let now = Instant::now();
+
+        if self.may_fetch_ahead {
+            return (now < fetch_ahead_at).then_some(fetch_ahead_at);
+        }
+        // The next scan finds the partitions that have gone offline without a sync.
+        Some(now + Duration::from_millis(FULL_SCAN_INTERVAL_MS.unsigned_abs()))
+    }
+
+    /// Waits for a sync, a command or the deadline. Returns `false` if the command channel is closed.
+    async fn wait_for_syncs(&mut self, until: Instant) -> bool {
+        tokio::select! {
+            synced = self.syncs.ended() => self.changed.extend(synced),
+            command = self.commands.recv() => match command {
+                Some(command) => self.handle_command(command),
+                None => return false,
+            },
+            () = tokio::time::sleep_until(until) => {}
+        }
+        true
+    }
+
+    /// Acknowledges the records that the waiting fetch has left out, because they were not synced yet.
+    fn report_syncs(&mut self, connection: &Connection, synced: Vec<ReplicaKey>) {
+        let mut wants = Vec::new();
+        for &key in &synced {
+            let (Some(entry), Some(&sent)) = (self.partitions.get(&key), self.session.sent(&key)) else { continue };
+            if sent.synced_offset < 0 {
+                continue;
+            }
+
+            let synced_offset = self.syncs.track(&entry.partition).unwrap_or(Offset::NONE).get();
+            if !entry.partition.is_offline() {
+                wants.push((key, PartitionFetchParams { synced_offset, ..sent }));
             }
         }
+        self.changed.extend(synced);
+
+        if !wants.is_empty() {
+            send_sync_report(connection, &request::sync_report(wants, self.broker_epoch(), &self.settings));
+        }
+    }
+
+    fn broker_epoch(&self) -> i64 {
+        self.metadata.peek().broker(self.settings.me).map_or(-1, |registration| registration.epoch)
     }
 
     /// Builds the session's next request. `throttled_ms` is the time until throttled partitions may continue.
     fn next_request(&mut self, throttled_ms: i64) -> FetchRequest {
         let session_fetch = self.session.next(self.last_served);
-        let epoch = self.metadata.peek().broker(self.settings.me).map_or(-1, |registration| registration.epoch);
-        let mut request = request::fetch(&session_fetch, epoch, &self.settings);
+        let mut request = request::fetch(&session_fetch, self.broker_epoch(), &self.settings);
 
         if !self.checkpoints.is_empty() {
             request.max_wait_ms = request.max_wait_ms.min(CHECKPOINT_POLL_MS);
@@ -314,11 +366,6 @@ impl Fetcher {
 
         let outcome = partition.prepare_first_fetch(&mut state).unwrap_or(FollowerOutcome::Nothing);
 
-        // The leader may have changed between an append and its sync.
-        if partition.is_sync_due() {
-            self.syncs.push((key, partition.begin_follower_sync()));
-        }
-
         self.added.push(partition.name().clone());
         self.partitions.insert(key, FetchedPartition { partition, state, in_sync: false, lag: 0 });
         self.handle_outcome(key, outcome);
@@ -359,6 +406,8 @@ impl Fetcher {
             self.changed.push(key);
         }
         self.checkpoints.poll(&self.replicas, &mut self.changed);
+        self.changed.extend(self.syncs.take_ended());
+
         if self.dir_failures.borrow_and_update().has_changed() {
             self.last_full_scan = None;
         }
@@ -370,6 +419,8 @@ impl Fetcher {
             self.changed = self.partitions.keys().copied().collect();
             self.max_lag.store(self.partitions.values().map(|entry| entry.lag).max().unwrap_or(0), Ordering::Relaxed);
         }
+
+        let _handover = Handover::begin();
         for key in std::mem::take(&mut self.changed) {
             self.update_partition(key, now, is_throttled);
         }
@@ -384,9 +435,11 @@ impl Fetcher {
         }
         if self.appends.contains(&key) {
             self.session.want(key, None);
+            self.syncs.forget(&key);
             return;
         }
 
+        let synced_offset = self.syncs.track(&entry.partition);
         let want = entry.state.wants(now);
         if let (None, Some(until)) = (want, entry.state.next_deadline()) {
             self.backoffs.insert((until, key));
@@ -407,8 +460,8 @@ impl Fetcher {
         };
         let want = match want {
             Some(Want::Records(position)) if !is_paused() && !self.checkpoints.blocks_appends(&key) => {
-                let want =
-                    request::want(&position, self.checkpoints.durable_log_start(&entry.partition), &self.settings);
+                let log_start = self.checkpoints.durable_log_start(&entry.partition);
+                let want = request::want(&position, synced_offset, log_start, &self.settings);
                 Some(if is_full { request::without_space(want) } else { want })
             }
             _ => None,
@@ -419,6 +472,7 @@ impl Fetcher {
     /// Stops following a partition.
     fn leave(&mut self, key: &ReplicaKey) {
         self.session.want(*key, None);
+        self.syncs.forget(key);
         self.out_of_range.remove(key);
         self.partitions.remove(key);
 
@@ -490,6 +544,7 @@ impl Fetcher {
 
         // A session outlives its connection, but a response may have been lost with the old connection.
         self.session.failed(None);
+        self.may_fetch_ahead = false;
         debug!(leader = %self.leader, %address, "connected to the leader");
         self.connection = Some(connection.clone());
         Ok(Some(connection))
@@ -533,6 +588,8 @@ impl Fetcher {
         if std::mem::take(&mut self.failures) > 0 {
             info!(leader = %self.leader, partitions = self.partitions.len(), "resumed fetching from the leader");
         }
+
+        self.may_fetch_ahead |= response.accepts_synced_offsets;
         for topic in response.responses {
             for data in topic.partitions {
                 self.handle_partition_data((topic.topic_id, data.partition_index), data);
@@ -580,13 +637,9 @@ impl Fetcher {
         let position = request::position(&sent);
         let now = TimestampMs::steady();
         let backoff_ms = self.settings.backoff_ms;
-        let (outcome, needs_sync) =
-            entry.partition.apply_without_sync(&mut entry.state, &position, &response, now, backoff_ms);
+        let outcome = entry.partition.apply_fetch_response(&mut entry.state, &position, &response, now, backoff_ms);
         drop(direct);
 
-        if needs_sync {
-            self.syncs.push((key, entry.partition.begin_follower_sync()));
-        }
         self.handle_applied(&Applied { key, sent, leader_high_watermark: response.high_watermark, outcome }, now);
     }
 

@@ -31,9 +31,20 @@ pub(super) async fn send_fetch(
     request: &FetchRequest,
     timeout: Duration,
 ) -> Result<FetchResponse, FetchFailure> {
-    let version = connection.versions().pick::<FetchRequest>(i16::MAX).filter(|version| *version >= MIN_FETCH_VERSION);
-    let version = version.ok_or(FetchFailure::TooOld)?;
-    Ok(connection.send_in(request, version, timeout).await?)
+    Ok(connection.send_in(request, fetch_version(connection)?, timeout).await?)
+}
+
+/// Sends a sync report behind the fetch that is waiting on this connection.
+pub(super) fn send_sync_report(connection: &Connection, report: &FetchRequest) {
+    // If the connection fails, the fetch reports that.
+    if let Ok(version) = fetch_version(connection) {
+        let _ = connection.queue_unanswered(report, version);
+    }
+}
+
+fn fetch_version(connection: &Connection) -> Result<i16, FetchFailure> {
+    let version = connection.versions().pick::<FetchRequest>(i16::MAX);
+    version.filter(|version| *version >= MIN_FETCH_VERSION).ok_or(FetchFailure::TooOld)
 }
 
 /// Asks the leader to respond to the fetch that is waiting on this connection. Apache Kafka lets it wait.

@@ -8,11 +8,17 @@ use logbus_state::replication::{Position, ReplicaKey, SessionFetch};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
-/// Returns the fetch parameters for one partition.
-pub(super) fn want(position: &Position, log_start: Offset, settings: &ReplicationSettings) -> PartitionFetchParams {
+/// Returns the fetch parameters for one partition. `synced_offset` is set if the log has records that it may not acknowledge.
+pub(super) fn want(
+    position: &Position,
+    synced_offset: Option<Offset>,
+    log_start: Offset,
+    settings: &ReplicationSettings,
+) -> PartitionFetchParams {
     PartitionFetchParams {
         current_leader_epoch: position.leader_epoch.get(),
         fetch_offset: position.offset.get(),
+        synced_offset: synced_offset.unwrap_or(Offset::NONE).get(),
         last_fetched_epoch: position.last_epoch.get(),
         log_start_offset: log_start.get(),
         max_bytes: settings.partition_max_bytes,
@@ -79,11 +85,22 @@ pub(super) fn fetch(session: &SessionFetch, broker_epoch: i64, settings: &Replic
     }
 }
 
+/// Builds a request that repeats the positions of a waiting fetch with new synced offsets. It gets no response.
+pub(super) fn sync_report(
+    wants: Vec<(ReplicaKey, PartitionFetchParams)>,
+    broker_epoch: i64,
+    settings: &ReplicationSettings,
+) -> FetchRequest {
+    let without_session = SessionFetch { id: 0, epoch: -1, wants, forgotten: Vec::new() };
+    FetchRequest { is_sync_report: true, ..fetch(&without_session, broker_epoch, settings) }
+}
+
 fn fetch_partition(partition: PartitionId, want: &PartitionFetchParams) -> FetchPartition {
     FetchPartition {
         partition,
         current_leader_epoch: want.current_leader_epoch,
         fetch_offset: want.fetch_offset,
+        synced_offset: want.synced_offset,
         last_fetched_epoch: want.last_fetched_epoch,
         log_start_offset: want.log_start_offset,
         partition_max_bytes: want.max_bytes,

@@ -75,7 +75,7 @@ impl Node {
     fn new(me: i32, first: Assignment, config: PartitionConfig) -> Node {
         let root = tempfile::tempdir().unwrap();
         let proposals = Arc::<IsrProposals>::default();
-        let flusher = Arc::new(Flusher::new(0, |_| {}));
+        let flusher = Arc::new(Flusher::new(root.path(), 0));
         let home = Arc::new(LogDirContext {
             log_dir: root.path().into(),
             flusher,
@@ -118,6 +118,7 @@ impl Node {
                 let follower = FollowerRead {
                     id: self.me,
                     broker_epoch: 5,
+                    synced_offset: None,
                     log_start: self.partition.log_start(),
                     standing: UP,
                     now: NOW,
@@ -429,14 +430,21 @@ fn consumers_read_from_a_follower_up_to_its_high_watermark() {
 }
 
 #[test]
-fn follower_syncs_before_reporting_records_with_flush_messages() {
+fn a_follower_acknowledges_records_only_after_their_sync() {
     let first = assignment(1, 0, 0, &[1, 2]);
     let leader = Node::new(1, first.clone(), config(1, None));
     let mut follower = Node::new(2, first.clone(), config(1, Some(1)));
     follower.assign(first);
     leader.produce(b"a", Acks::Leader).unwrap();
     follower.fetch(&leader);
-    assert_eq!(follower.partition.lock().log.recovery_point(), Offset(1));
+
+    let (listener, mut synced) = tokio::sync::mpsc::unbounded_channel();
+    assert_eq!(follower.partition.sync_as_follower(&listener), Some(Offset(0)));
+    assert!(synced.is_empty());
+
+    follower.partition.sync(NOW, |_| Ok(())).unwrap();
+    assert_eq!(synced.try_recv(), Ok(follower.partition.replica_key()));
+    assert_eq!(follower.partition.sync_as_follower(&listener), None);
 }
 
 #[test]

@@ -55,14 +55,18 @@ impl Policy {
         matches!(self, Policy::Delete | Policy::CompactAndDelete).then_some(RETENTION_MS)
     }
 
-    fn config(self) -> Arc<PartitionConfig> {
+    fn config(self, mode: Mode) -> Arc<PartitionConfig> {
         let cleanup = match self {
             Policy::Delete | Policy::Tiered => "delete",
             Policy::Compact => "compact",
             Policy::CompactAndDelete => "compact,delete",
         };
         let broker = BrokerConfig::standalone();
-        let config = PartitionConfig::from_topic(&TopicConfig::new(&broker, [("cleanup.policy", cleanup)]), &broker);
+        let mut configs = vec![("cleanup.policy", cleanup)];
+        if mode == Mode::Unsynced {
+            configs.push(("flush.messages", "9223372036854775807"));
+        }
+        let config = PartitionConfig::from_topic(&TopicConfig::new(&broker, configs), &broker);
         let log = LogConfig {
             segment_bytes: 2_000,
             index_interval_bytes: 300,
@@ -75,8 +79,17 @@ impl Policy {
     }
 }
 
+/// Whether records are synced before they are acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// The default flush configs.
+    Synced,
+    Unsynced,
+}
+
 pub(super) struct Node {
     pub(super) policy: Policy,
+    mode: Mode,
     root: PathBuf,
     running: Option<(Mover, Arc<Partition>)>,
 }
@@ -107,13 +120,14 @@ fn encode(records: &[Written], options: BuilderOptions) -> Vec<u8> {
 
 impl Node {
     /// Recovers the log and leads it.
-    pub(super) fn start(root: &Path, policy: Policy, epoch: i32) -> Result<Node, String> {
+    pub(super) fn start(root: &Path, policy: Policy, mode: Mode, epoch: i32) -> Result<Node, String> {
         thread_local! {
-            static CONFIGS: [Arc<PartitionConfig>; 4] = Policy::ALL.map(Policy::config);
+            static CONFIGS: [[Arc<PartitionConfig>; 4]; 2] =
+                [Mode::Synced, Mode::Unsynced].map(|mode| Policy::ALL.map(|policy| policy.config(mode)));
         }
         let paths = DIRS.map(|(name, _)| root.join(name));
         let dirs = LogDirs::open(&paths, &paths[0], ME, "c").map_err(|error| format!("no start: {error}"))?;
-        let replicas = Replicas::with_flushers(ME, dirs, None, |_, _| Flusher::new(0, |_| {}));
+        let replicas = Replicas::with_flushers(ME, dirs, None, |dir, _| Flusher::new(dir.path(), 0));
         replicas.set_tiered(TOPIC, policy == Policy::Tiered);
         replicas.place(Placement {
             name: TopicPartition::new(TopicName::new("t").unwrap(), 0),
@@ -121,14 +135,26 @@ impl Node {
             assignment: assignment(ME, epoch),
             directory: None,
             is_given_up: false,
-            config: CONFIGS.with(|configs| Arc::clone(&configs[policy as usize])),
+            config: CONFIGS.with(|configs| Arc::clone(&configs[mode as usize][policy as usize])),
         });
         replicas.started();
         let partition = replicas.by_id(TOPIC, 0).map_err(|_| "offline: the replica has no directory")?;
         partition.check_online().map_err(|_| format!("offline: {:?}", partition.lock().log.fence_cause()))?;
         let metadata = MetadataCache::new("c".to_owned(), MetadataImage::default());
         let mover = Mover { me: ME, replicas, metadata, news: Arc::default() };
-        Ok(Node { policy, root: root.to_owned(), running: Some((mover, partition)) })
+        let node = Node { policy, mode, root: root.to_owned(), running: Some((mover, partition)) };
+        node.commit();
+        Ok(node)
+    }
+
+    /// Lets a leader commit its whole log. It syncs in the flusher's place, but only if the leader waits for that, so a
+    /// record that is committed too early stays unsynced.
+    fn commit(&self) {
+        let high_watermark = || self.partition().lock().state.high_watermark().0;
+        if high_watermark() < self.end() {
+            self.flush(START_MS);
+        }
+        assert_eq!(high_watermark(), self.end());
     }
 
     pub(super) fn restart(&mut self, epoch: i32, deletes_indexes: bool) -> Result<(), String> {
@@ -142,7 +168,7 @@ impl Node {
             indexes.iter().take(3).for_each(|index| std::fs::remove_file(index).unwrap());
             logbus_log::files::sync_dir(&dir).unwrap();
         }
-        *self = Node::start(&self.root, self.policy, epoch)?;
+        *self = Node::start(&self.root, self.policy, self.mode, epoch)?;
         Ok(())
     }
 
@@ -182,6 +208,7 @@ impl Node {
 
     pub(super) fn lead(&self, epoch: i32) {
         self.partition().assign(assignment(ME, epoch)).unwrap();
+        self.commit();
     }
 
     pub(super) fn follow(&self, epoch: i32) {
@@ -200,6 +227,7 @@ impl Node {
         }
         let now = TimestampMs(records[0].timestamp);
         self.partition().append_under(encode(records, options).into(), terms, now).unwrap();
+        self.commit();
     }
 
     pub(super) fn end_transaction(&self, producer: i64, committed: bool, now: i64) {
@@ -207,6 +235,7 @@ impl Node {
         let now = TimestampMs(now);
         let batch = end_txn_batch(ProducerId(producer), ProducerEpoch(0), marker, now, Offset(0), LeaderEpoch(0));
         self.partition().append_internal(batch.into(), now).unwrap();
+        self.commit();
     }
 
     fn apply(&self, error: ErrorCode, diverging: Option<i64>, high_watermark: i64, records: Vec<u8>) -> FollowerState {
@@ -217,6 +246,11 @@ impl Node {
         let mut state = self.partition().follow(self.partition().leader().1).unwrap();
         let position = state.position();
         self.after(self.partition().apply_fetch_response(&mut state, &position, &response, TimestampMs(0), 0));
+
+        let (listener, _) = tokio::sync::mpsc::unbounded_channel();
+        if self.partition().sync_as_follower(&listener).is_some() {
+            self.partition().sync(TimestampMs(0), |_| Ok(())).unwrap();
+        }
         state
     }
 

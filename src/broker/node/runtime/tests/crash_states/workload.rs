@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::node::{Node, Policy, RETENTION_MS, START_MS};
+use super::node::{Mode, Node, Policy, RETENTION_MS, START_MS};
 use super::oracle::{Allowed, Content, Written};
 use super::rng::Rng;
 use super::{Counts, trace};
@@ -15,7 +15,7 @@ pub(super) enum Step {
     Abort,
     /// Appends as a follower, with the gaps of a compacted leader.
     Fetch,
-    /// Syncs as `flush.messages` does.
+    /// Syncs as `flush.ms` does.
     Flush,
     Checkpoint,
     WrittenCheckpoint,
@@ -83,6 +83,7 @@ pub(super) struct Done {
 
 pub(super) struct Workload {
     policy: Policy,
+    mode: Mode,
     steps: &'static [Step],
     truth: Allowed,
     /// The last value, producer ID and leader epoch. They stay unique across crashes.
@@ -91,8 +92,9 @@ pub(super) struct Workload {
 }
 
 impl Workload {
-    pub(super) fn new(policy: Policy, steps: &'static [Step]) -> Workload {
-        Workload { policy, steps, truth: Allowed { now: START_MS, ..Allowed::default() }, last_id: 0, epoch: 0 }
+    pub(super) fn new(policy: Policy, mode: Mode, steps: &'static [Step]) -> Workload {
+        let truth = Allowed { now: START_MS, ..Allowed::default() };
+        Workload { policy, mode, steps, truth, last_id: 0, epoch: 0 }
     }
 
     pub(super) fn crashed(&mut self, allowed: Allowed) {
@@ -108,9 +110,10 @@ impl Workload {
         done: &mut Vec<Done>,
     ) -> Result<(), String> {
         let during = Allowed { epoch: self.epoch + 1, ..self.truth.clone() };
-        let mut node = Node::start(root, self.policy, self.next_epoch())?;
+        let mut node = Node::start(root, self.policy, self.mode, self.next_epoch())?;
         trace::end_step();
         self.truth.recovered(&node);
+        self.note_acknowledged();
         done.push(Done { name: Some(format!("Recover to {}", node.end())), during, after: self.truth.clone() });
 
         if self.policy.is_compacted() && self.truth.max_start > node.end() {
@@ -130,6 +133,7 @@ impl Workload {
             let before = self.truth.clone();
             let has_effect = self.step(step, &mut node, rng)?;
             trace::end_step();
+            self.note_acknowledged();
             let mut during = before.until(&self.truth);
             if step == Step::StartOver && has_effect {
                 // The leader or the bucket has all of the old records.
@@ -145,6 +149,13 @@ impl Workload {
             done.push(Done { name, during, after: self.truth.clone() });
         }
         Ok(())
+    }
+
+    /// After a step, the whole log is acknowledged to producers or to the leader. By default, no crash may lose any of it.
+    fn note_acknowledged(&mut self) {
+        if self.mode == Mode::Synced {
+            self.truth.synced = self.truth.end;
+        }
     }
 
     fn next_epoch(&mut self) -> i32 {

@@ -97,6 +97,21 @@ fn an_assignment_is_repeated_until_the_member_acknowledges_it() {
 }
 
 #[test]
+fn a_repeated_acknowledgement_gets_the_assignment_that_withdrew_a_partition() {
+    let mut group = Coordinator::new(&[("t", 1)]);
+    group.beat("a", 0, &[]);
+    group.set_topics(&[("t", 2)]);
+    let (epoch, offered) = group.beat("a", 2, &[0]);
+    assert_eq!(offered, vec![0, 1]);
+    group.beat("b", 0, &[]);
+
+    let acknowledgement = || Request { rebalance_timeout_ms: -1, ..request("a", epoch, &of_t([0])) };
+    let lost = group.heartbeat(acknowledgement()).unwrap();
+    let repeated = group.heartbeat(acknowledgement()).unwrap();
+    assert_eq!([assigned(&lost), assigned(&repeated)], [Some(of_t([0])), Some(of_t([0]))]);
+}
+
+#[test]
 fn the_previous_epoch_is_accepted_only_after_a_lost_response() {
     let mut group = two_members();
     assert_eq!(group.beat("a", 2, &[0, 1]), (3, vec![0, 1]));

@@ -245,10 +245,7 @@ fn one_sync_covers_all_combined_batches() {
     assert_eq!(state(&mut again.durable), Err(TryRecvError::Empty));
     assert_eq!((t.visible(), t.partition.home.load().flusher.waiting()), (0, 1), "submitted to the flusher once");
     t.sync();
-    assert_eq!(
-        [state(&mut one.durable), state(&mut all.durable), state(&mut all.commit), state(&mut again.durable)],
-        [const { Ok(Ok(())) }; 4]
-    );
+    assert_eq!([state(&mut one.durable), state(&mut all.commit), state(&mut again.durable)], [const { Ok(Ok(())) }; 3]);
     assert_eq!(t.visible(), 3);
 }
 
@@ -302,6 +299,7 @@ fn acks_all_waits_for_the_followers_of_each() {
             follower: BrokerId(2),
             broker_epoch: -1,
             offset: Offset(1),
+            synced_offset: None,
             log_start: Offset(0),
             knows_epoch: true,
         };

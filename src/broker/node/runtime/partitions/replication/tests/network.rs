@@ -39,6 +39,8 @@ enum Behavior {
     DropsOneConnection,
     /// Delays each fetch response, as a slow link does.
     Slow,
+    /// Serves like logbus. The others serve like Apache Kafka, which knows no synced offset.
+    AcceptsSyncedOffsets,
 }
 
 struct Leader {
@@ -79,7 +81,14 @@ impl Leader {
                         tokio::time::sleep(Duration::from_millis(250)).await;
                     }
                     let request = FetchRequest::read(&mut input, version).unwrap();
-                    self.fetch(&request).await.write(&mut out, version);
+                    let accepts_synced_offsets = *self.behavior.lock() == Behavior::AcceptsSyncedOffsets;
+                    let is_ahead = request.topics.iter().flat_map(|t| &t.partitions).any(|p| p.synced_offset >= 0);
+                    assert!(accepts_synced_offsets || !(is_ahead || request.is_sync_report));
+                    if request.is_sync_report {
+                        self.read(&request);
+                        continue;
+                    }
+                    FetchResponse { accepts_synced_offsets, ..self.fetch(&request).await }.write(&mut out, version);
                 }
                 ApiKey::ListOffsets => {
                     let request = ListOffsetsRequest::read(&mut input, version).unwrap();
@@ -138,6 +147,7 @@ impl Leader {
                     follower: Some(FollowerRead {
                         id: BrokerId(request.replica_state.replica_id),
                         broker_epoch: request.replica_state.replica_epoch,
+                        synced_offset: (requested.synced_offset >= 0).then_some(Offset(requested.synced_offset)),
                         log_start: Offset(requested.log_start_offset),
                         standing: ReplicaEligibility { epoch: Some(1), active: true },
                         now: NOW,
@@ -190,6 +200,11 @@ struct Pair {
 }
 
 async fn pair_over_a_socket() -> Pair {
+    pair_with(None).await
+}
+
+/// Only the test syncs the follower, whose flusher has no threads.
+async fn pair_with(flush_messages: Option<u64>) -> Pair {
     let first = assignment(1, 0, 0, &[1, 2]);
     let node = Node::new(1, first.clone(), config(1, None));
     let leader = Arc::new(Leader {
@@ -207,9 +222,9 @@ async fn pair_over_a_socket() -> Pair {
         MetaProperties { cluster_id: "c".to_owned(), node_id: me, directory_id: Some(Uuid(1000)), other: Vec::new() };
     meta.write(root.path()).unwrap();
     let dirs = LogDirs::open(&[root.path().to_owned()], root.path(), me, "c").unwrap();
-    let replicas = Replicas::new(me, dirs, None, true);
+    let replicas = Replicas::with_flushers(me, dirs, None, |dir, _| Flusher::new(dir.path(), 0));
     let name = node.partition.name().clone();
-    let config = Arc::new(config(1, None));
+    let config = Arc::new(config(1, flush_messages));
     replicas.place(Placement {
         name,
         topic_id: Uuid(7),
@@ -248,6 +263,22 @@ async fn pair_over_a_socket() -> Pair {
 }
 
 impl Pair {
+    /// Appends a record on the leader, and waits until the follower's log ends at `follower_end`.
+    async fn replicate(&self, follower_end: i64) {
+        self.node.produce(b"a", Acks::All).unwrap();
+        self.wait_for_follower(follower_end).await;
+    }
+
+    async fn wait_for_follower(&self, follower_end: i64) {
+        for _ in 0..POLLS {
+            tokio::time::sleep(Duration::from_millis(30)).await;
+            if self.follower.lock().log.end_offset() == Offset(follower_end) {
+                return;
+            }
+        }
+        panic!("the follower's log ends at {}", self.follower.lock().log.end_offset());
+    }
+
     /// Waits until the follower has the leader's log, and both know that it is committed.
     async fn wait_in_sync(&self) {
         let ends = |partition: &Partition| {
@@ -282,6 +313,35 @@ async fn fetcher_keeps_the_follower_in_sync_until_stopped() {
     pair.node.produce(b"after", Acks::Leader).unwrap();
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert_eq!(pair.follower.lock().log.end_offset(), Offset(51));
+}
+
+#[tokio::test]
+async fn a_follower_fetches_ahead_of_its_syncs_and_acknowledges_nothing_before_them() {
+    let pair = pair_with(Some(1)).await;
+    *pair.leader.behavior.lock() = Behavior::AcceptsSyncedOffsets;
+    pair.replication.start();
+    for end in 1..=3 {
+        pair.replicate(end).await;
+    }
+    assert_eq!(pair.node.partition.lock().state.high_watermark(), Offset(0));
+
+    pair.follower.sync(NOW, |_| Ok(())).unwrap();
+    pair.wait_in_sync().await;
+    pair.replication.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_follower_of_apache_kafka_fetches_again_only_after_its_sync() {
+    let pair = pair_with(Some(1)).await;
+    pair.replication.start();
+    pair.replicate(1).await;
+    pair.replicate(1).await;
+    assert_eq!(pair.node.partition.lock().state.high_watermark(), Offset(0));
+
+    pair.follower.sync(NOW, |_| Ok(())).unwrap();
+    pair.wait_for_follower(2).await;
+    assert_eq!(pair.node.partition.lock().state.high_watermark(), Offset(1));
+    pair.replication.shutdown().await;
 }
 
 #[tokio::test]

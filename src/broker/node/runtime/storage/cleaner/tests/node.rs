@@ -290,6 +290,7 @@ impl Node {
         let follower = FollowerRead {
             id: BrokerId(id),
             broker_epoch: -1,
+            synced_offset: None,
             log_start: Offset::ZERO,
             standing: eligibility,
             now: NOW,
