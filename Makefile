@@ -60,7 +60,7 @@ golden: ## Regenerate the committed generated files; review the diff before you 
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
 test-full: setup test test-slow lint deny test-release test-timing test-disk-failure $(SUITES:%=test-%) test-portable cross-check flights sim \
-	chaos-xfs histories test-dist package-test
+	chaos-xfs histories power-cuts unsynced test-dist package-test
 test-full: ## Run those tests, the linters and all suites before a release, as root (several hours)
 	cargo test --profile quick --doc
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
@@ -166,8 +166,12 @@ histories: setup release ## Play 80 histories of an operator's steps, as root (H
 	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --histories $(or $(HISTORIES),80) --seed $(or $(SEED),1) \
 		--jobs $(or $(JOBS),$$((3 * $$(nproc)))) $(ARGS)
 
-power-cuts: setup release ## Cut the power of three nodes 20 times and count the lost records, as root (ARGS=--kafka for Apache Kafka) [elections]
+power-cuts: setup release ## Cut the power of three nodes 20 times, and lose no record, as root (ARGS=--kafka for Apache Kafka) [elections]
 	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --only power-cuts --histories 5 --seed $(or $(SEED),1) $(ARGS)
+
+unsynced: ## Run the chaos test and the histories on brokers that acknowledge records before they sync them, as root [recovery, elections]
+	@$(MAKE) --no-print-directory test-chaos ARGS=--unsynced
+	@$(MAKE) --no-print-directory histories ARGS=--unsynced
 
 sim: release ## Simulate a million faults: 1,000 seeds of 1,000 steps (SIM="--seed 7" for other seeds)
 	$(RELEASE) sim --seeds 1000 --steps 1000 $(SIM)

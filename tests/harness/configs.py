@@ -24,6 +24,8 @@ CHEAP_BROKER = {
     "log.index.size.max.bytes": "1048576",
     "initial.broker.registration.timeout.ms": "300000",
 }
+# Apache Kafka's default: records are acknowledged before they are on disk.
+UNSYNCED_BROKER = {"log.flush.interval.messages": str(2**63 - 1)}
 KEY_STORE = {
     "ssl.keystore.location": f"{TLS}/broker.p12",
     "ssl.keystore.type": "PKCS12",

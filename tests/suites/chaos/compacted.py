@@ -25,8 +25,6 @@ CONFIG = {
     "segment.ms": "1000",
     "min.cleanable.dirty.ratio": "0.01",
     "file.delete.delay.ms": "1000",
-    # So that not even a power cut of all nodes may lose a record.
-    "flush.messages": "1",
 }
 ROUND_SECONDS = 0.2
 END_SECONDS = 120
@@ -35,7 +33,7 @@ END_SECONDS = 120
 class CompactedTopic:
     """Keeps overwriting a few keys, and writes others that stay for good or get a tombstone much later."""
 
-    def __init__(self, cluster: Cluster, seed: int, cleans_tombstones: bool) -> None:
+    def __init__(self, cluster: Cluster, seed: int, cleans_tombstones: bool, is_broker_unsynced: bool) -> None:
         self.cluster = cluster
         self.acked = 0
         self.problems: list[str] = []
@@ -45,6 +43,9 @@ class CompactedTopic:
         config = {**CONFIG, "min.insync.replicas": str(min(2, cluster.replicas))}
         if cleans_tombstones:
             config["delete.retention.ms"] = "1000"
+        if is_broker_unsynced:
+            # The check allows no loss, not even in a power cut of all nodes.
+            config["flush.messages"] = "1"
         topic = NewTopic(TOPIC, PARTITIONS, cluster.replicas, config=config)
         cluster.admin.create_topics([topic], request_timeout=30)[TOPIC].result()
         self._writer = threading.Thread(target=self._write, daemon=True)

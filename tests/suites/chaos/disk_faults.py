@@ -10,6 +10,8 @@ from tests.suites.chaos.red import Red
 
 DISK_TROUBLE = ("is offline", "are offline", "No space left", "Input/output error", "Read-only file system")
 TROUBLE_SECONDS = 30
+# Enough for the dead node's session to expire, and far below `unclean.recovery.timeout.ms`.
+ELECTION_SECONDS = 45
 
 
 def _disk_trouble(run, node, seen):
@@ -68,24 +70,51 @@ def power_cut(run):
     return hit
 
 
-def power_cut_of_all(run):
-    """All nodes at once. Where acknowledgements wait for the disk (--synced) nothing is lost, else what was young."""
+def _cut_power_of_all(run):
     for node in run.nodes:
         node.expected_up = False
         node.signal(signal.SIGSTOP)
-    cut_at = now()
     hit = all([_cut_power(run, node) for node in run.nodes])
     for node in run.nodes:
         for disk in node.disks:
             disk.reboot()
-    # The checker takes every later poll for a response of the restarted nodes, but a consumer that is behind has prefetched
-    # many records. The allowed loss is still measured from the time of the cut.
-    if not run.clients.wait_until_drained():
-        raise Red(f"the clients still return records while all nodes are down: {run.clients.progress()}")
-    run.events.note_earlier("power_cut", cut_at)
-    run.may_lose = not run.given.synced
+    return hit
+
+
+def power_cut_of_all(run):
+    """All nodes at once. Nothing may be lost, except for the latest records with --unsynced."""
+    cut_at = now()
+    hit = _cut_power_of_all(run)
+    if run.given.unsynced:
+        # The checker takes every later poll for a response of the restarted nodes, but a consumer that is behind has
+        # prefetched many records. The allowed loss is still measured from the time of the cut.
+        if not run.clients.wait_until_drained():
+            raise Red(f"the clients still return records while all nodes are down: {run.clients.progress()}")
+        run.events.note_earlier("power_cut", cut_at)
+        run.may_lose = True
     run.start(*run.nodes)
     return hit
+
+
+def power_cut_with_dead_node(run):
+    """All nodes lose power, and one never returns. The others must serve everything before an empty node replaces it."""
+    run.wait_until_in_sync()
+    dead = run.note_target(run.dice.choice([run.cluster.controller() or run.nodes[0], run.dice.choice(run.nodes)]))
+    survivors = [node for node in run.nodes if node is not dead]
+    hit = _cut_power_of_all(run)
+    run.start(*survivors)
+
+    def waiting():
+        views = [run.cluster.states(node) for node in survivors]
+        if not all(views):
+            return ["a node returns no metadata"]
+        return [(key, state) for view in views for key, state in view.items() if state.leader < 0 or dead.id in state.isr]
+
+    if not holds_within(lambda: not waiting(), ELECTION_SECONDS, pause=0.5):
+        raise Red(f"partitions wait for node {dead.id}, which died in a power cut: {waiting()[:5]}")
+    run.say(f"every partition has a leader without node {dead.id}")
+    run.wait_for_progress(f"node {dead.id} had died in a power cut")
+    return _wipe(run, dead, 0) and hit
 
 
 def wiped_node(run):

@@ -5,7 +5,17 @@ fault asks of it. A round has every kind once, in an order of its own, and a run
 """
 
 from tests.suites.chaos.canary import CANARY_FAULTS
-from tests.suites.chaos.disk_faults import flipped_bit, full_disk, power_cut, power_cut_of_all, slow_disk, torn_tail, wiped_controller, wiped_node
+from tests.suites.chaos.disk_faults import (
+    flipped_bit,
+    full_disk,
+    power_cut,
+    power_cut_of_all,
+    power_cut_with_dead_node,
+    slow_disk,
+    torn_tail,
+    wiped_controller,
+    wiped_node,
+)
 from tests.suites.chaos.failed_disks import failed_disk, failed_last_disk, failed_metadata_disk
 from tests.suites.chaos.internal_topics import below_min_isr
 from tests.suites.chaos.moves import moves
@@ -26,6 +36,7 @@ from tests.suites.chaos.silent_faults import SILENT_FAULTS
 from tests.suites.chaos.stress_faults import STRESS_FAULTS
 from tests.suites.chaos.tiered import STORE_FAULTS
 
+DEAD_NODE = "power cut, one node dies"
 KINDS = {
     "kill -9 leader": kill_leader,
     "kill -9 follower": kill_follower,
@@ -46,6 +57,7 @@ KINDS = {
     "below min ISR": below_min_isr,
     "power cut": power_cut,
     "power cut of all": power_cut_of_all,
+    DEAD_NODE: power_cut_with_dead_node,
     **OPERATOR_FAULTS,
     **SILENT_FAULTS,
     **STRESS_FAULTS,

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import math
 import os
 import shutil
 import subprocess
@@ -27,6 +28,8 @@ from tests.suites.chaos.run import CANNOT
 VENV = Path(ROOT, ".cache/venv")
 # Fewer histories than this can miss a kind of step by chance.
 ENOUGH_FOR_EVERY_STEP = 80
+# The same for a node that dies in a power cut, by the value of `--only`.
+ENOUGH_FOR_A_DEAD_NODE = {None: 60, "power-cuts": 5}
 IGNORABLE = (
     "avoidable-loss",
     "leftover",
@@ -44,7 +47,6 @@ IGNORABLE = (
 def options() -> argparse.Namespace:
     from tests.suites.chaos.histories.oracle import KINDS
     from tests.suites.chaos.histories.play import SELECTIONS
-    from tests.suites.chaos.histories.world import SYNCS
 
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--logbus", default=f"{ROOT}/target/quick/logbus", type=os.path.abspath, help="the binary")
@@ -62,10 +64,9 @@ def options() -> argparse.Namespace:
         help="format the cluster with the feature levels of this Kafka release (default: drawn from each seed)",
     )
     parser.add_argument(
-        "--sync",
-        choices=SYNCS,
-        help="set flush.messages=1 on the topics, log.flush.interval.messages=1 on the brokers, or neither "
-        "(default: drawn from each seed)",
+        "--unsynced",
+        action="store_true",
+        help="the brokers acknowledge records before they sync them, as they always do with --kafka",
     )
     parser.add_argument("--histories", type=int, default=1, help="the number of consecutive seeds (default: 1)")
     parser.add_argument("--jobs", type=int, default=1, help="the number of histories that run at once (default: 1)")
@@ -89,7 +90,9 @@ def options() -> argparse.Namespace:
     parser.add_argument("--verbose", action="store_true", help="also print the histories that pass")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     parser.epilog = "kinds of failure:\n" + "\n".join(f"  {kind:16} {text}" for kind, text in KINDS.items())
-    return parser.parse_args()
+    given = parser.parse_args()
+    given.unsynced |= given.kafka
+    return given
 
 
 def setting_of(given: argparse.Namespace, seed: int) -> Setting:
@@ -110,7 +113,7 @@ def play_inside(given: argparse.Namespace) -> int:
     from tests.suites.chaos.histories.oracle import Violation
     from tests.suites.chaos.histories.play import play
     from tests.suites.chaos.histories.power_cuts import LOSSY_CUTS
-    from tests.suites.chaos.histories.world import SYNCS, Options, World
+    from tests.suites.chaos.histories.world import Options, World
     from tests.suites.chaos.segments import CorruptBatch
 
     ignored = [*given.ignore, "avoidable-loss"] if given.only == "power-cuts" else given.ignore
@@ -126,7 +129,7 @@ def play_inside(given: argparse.Namespace) -> int:
             only=given.only,
             setting=given.setting,
             levels=levels_of(given, given.seed),
-            sync=given.sync,
+            is_synced=not given.unsynced,
         )
     )
     has_failed = True
@@ -139,7 +142,7 @@ def play_inside(given: argparse.Namespace) -> int:
         print(f"FAILED: corrupt-record: {error}")
     finally:
         world.effects.update(f"setting {part}" for part in given.setting.parts())
-        world.effects.update([str(world.options.levels), SYNCS[world.sync]])
+        world.effects.update([str(world.options.levels)])
         world.effects.update(world.site.counts())
         (given.inside / "effects.json").write_text(json.dumps(world.effects))
         world.close(keep_disks=has_failed)
@@ -154,7 +157,7 @@ def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[s
     words = ["--logbus", given.logbus, "--seed", str(seed), "--outages", str(given.outages)]
     words += ["--file-system", given.file_system, *(word for kind in given.ignore for word in ("--ignore", kind))]
     words += ["--max-wait", str(given.max_wait), "--setting", str(setting), "--release-version", levels.release]
-    words += ["--sync", given.sync] if given.sync else []
+    words += ["--unsynced"] if given.unsynced else []
     words += ["--kafka"] if given.kafka else []
     words += ["--only", given.only] if given.only else []
     command = [*DIE_WITH_PARENT, *NAMESPACES, sys.executable, os.path.abspath(__file__), *words, "--inside", str(home)]
@@ -184,8 +187,8 @@ def main() -> int:
             return CANNOT
         os.execv(python, [str(python), os.path.abspath(__file__), *sys.argv[1:]])
     from tests.suites.chaos.histories.oracle import Excuse
-    from tests.suites.chaos.histories.play import EFFECTS
-    from tests.suites.chaos.histories.power_cuts import TALLY
+    from tests.suites.chaos.histories.play import EFFECTS, SYNCED_EFFECTS, UNSYNCED_EFFECTS
+    from tests.suites.chaos.histories.power_cuts import NO_OUTAGE, TALLY
     from tests.suites.chaos.histories.servers import kafka_class_path
     from tests.suites.chaos.histories.stresses import missed_effects
 
@@ -207,10 +210,13 @@ def main() -> int:
     with ThreadPoolExecutor(given.jobs) as pool:
         results = dict(zip(order, pool.map(lambda seed: play_isolated(given, seed), order), strict=True))
     effects = sum((counted for _, counted in results.values()), Counter[str]())
-    is_forced = given.only or given.setting or given.release_version or given.sync
+    is_forced = given.only or given.setting or given.release_version
     is_complete = given.histories >= ENOUGH_FOR_EVERY_STEP and not is_forced
+    required = [*EFFECTS, *(UNSYNCED_EFFECTS if given.unsynced else SYNCED_EFFECTS)]
+    known = [*EFFECTS, *SYNCED_EFFECTS, *UNSYNCED_EFFECTS]
+    shown = [effect for effect in known if effects[effect] or (is_complete and effect in required)]
     print("\n| step | took effect |\n|---|---:|")
-    print("\n".join(f"| {effect} | {effects[effect]} |" for effect in EFFECTS if effects[effect] or is_complete))
+    print("\n".join(f"| {effect} | {effects[effect]} |" for effect in shown))
     if cuts := effects["power cut of all"]:
         print(f"\n| {cuts} power cuts on {'Apache Kafka' if given.kafka else 'logbus'} | count |\n|---|---:|")
         print("\n".join(f"| {row} | {effects[row]} |" for row in TALLY))
@@ -220,9 +226,12 @@ def main() -> int:
     if failed := [str(seed) for seed, (passed, _) in sorted(results.items()) if not passed]:
         problems.append(f"failed seeds: {' '.join(failed)}")
     if is_complete:
-        problems += [f"`{effect}` never took effect" for effect in EFFECTS if not effects[effect]]
+        problems += [f"`{effect}` never took effect" for effect in required if not effects[effect]]
     elif not failed:
         problems += [f"`{effect}` never took effect" for effect in missed_effects(effects)]
+        expects_dead_node = not given.unsynced and given.histories >= ENOUGH_FOR_A_DEAD_NODE.get(given.only, math.inf)
+        if expects_dead_node and not effects[NO_OUTAGE]:
+            problems.append(f"`{NO_OUTAGE}` never took effect")
     print(f"\nhistory: {'; '.join(['red', *problems]) if problems else f'green, seeds {seeds[0]} to {seeds[-1]}'}")
     return int(bool(problems))
 

@@ -25,6 +25,7 @@ from collections import Counter
 from pathlib import Path
 
 from tests.harness import ROOT
+from tests.harness.configs import UNSYNCED_BROKER
 from tests.harness.isolated.availability import create_probe_topic
 from tests.harness.isolated.disks import FILE_SYSTEMS, missing_file_system
 from tests.harness.isolated.namespaces import NAMESPACES, can_isolate
@@ -32,7 +33,7 @@ from tests.harness.isolated.nodes import LAYOUTS
 from tests.harness.isolated.setting import SYNTAX_WITH_STRESSES, Setting, draw_setting, parse_setting_with_stresses
 from tests.harness.isolated.site import Site
 from tests.suites.chaos.red import Red
-from tests.suites.chaos.silent_faults import SILENT_FAULTS, unmet_need
+from tests.suites.chaos.silent_faults import MIN_NODES, SILENT_FAULTS, unmet_need
 
 INSIDE = "LOGBUS_CHAOS_INSIDE"
 CANNOT = 77
@@ -40,7 +41,7 @@ IN_SYNC_SECONDS = 90
 READ_SECONDS = 180
 SYNC_SECONDS = 5
 EMPTIED_SECONDS = 90
-# The only fault that may lose records, and the share of the time that it gets at the end of a run with other faults.
+# With --unsynced, the only fault that may lose records, and the share of the time that it gets at the end of a run with other faults.
 LOSSY, LOSSY_SHARE = "power cut of all", 0.15
 
 
@@ -75,7 +76,7 @@ def options():
     parser.add_argument("--groups", default="consumer,share,streams", help="workloads of tests/suites/groups/clients.py, or '' for none (default: %(default)s)")
     parser.add_argument("--mib", type=int, default=None, help="size of each of a node's two log disks; a single one is twice as large (default: by the minutes)")
     parser.add_argument("--only", action="append", help="one kind of fault; may be repeated (tests/suites/chaos/README.md has all)")
-    parser.add_argument("--synced", action="store_true", help="nothing is acknowledged before it is on disk")
+    parser.add_argument("--unsynced", action="store_true", help="the brokers acknowledge records before they sync them, so a power cut of all nodes may lose the latest")
     parser.add_argument("--without-java", action="store_true", help="load from librdkafka alone, no --groups, and no hand-back to Apache Kafka")
     parser.add_argument("--keep", metavar="DIR", help="leave logs and histories here; kept anyway when the run is red")
     given = parser.parse_args()
@@ -88,7 +89,7 @@ def options():
     given.setting = given.setting or (Setting() if given.canary else draw_setting(given.seed))
     given.nodes += given.canary
     given.copies = given.rate if given.copies is None else given.copies
-    if given.only == [LOSSY] and not given.synced:
+    if given.only == [LOSSY] and given.unsynced:
         # They would end before the first fault.
         given.copies = 0
         given.groups = ""
@@ -122,8 +123,8 @@ class Run:
         self.began = time.monotonic()
         # Kafka's own session timeout where there is time for it.
         session = 9000 if given.minutes >= 5 else given.setting.extend_timeout(3000, default_ms=9000)
-        # How long a record may be in memory alone, by the settings below. Their own are a minute, and half of one.
-        self.unsynced_seconds = 60 if given.minutes >= 5 else 10
+        # With --unsynced, this is also how long a record may be only in memory.
+        self.checkpoint_seconds = 60 if given.minutes >= 5 else 10
         self.site = Site(given.setting, given.nodes, Path(home))
         self.network = self.site.network
         self.settings = settings = {
@@ -132,12 +133,12 @@ class Run:
             "log.segment.bytes": 1 << 20,
             "log.retention.check.interval.ms": 1000,
             "log.cleaner.backoff.ms": 1000,
-            "log.flush.offset.checkpoint.interval.ms": 1000 * self.unsynced_seconds,
-            "log.initial.task.delay.ms": 500 * self.unsynced_seconds,
+            "log.flush.offset.checkpoint.interval.ms": 1000 * self.checkpoint_seconds,
+            "log.initial.task.delay.ms": 500 * self.checkpoint_seconds,
             "replica.lag.time.max.ms": given.setting.extend_timeout(10000 if given.minutes >= 5 else 4000, default_ms=30000),
             "metadata.log.max.snapshot.interval.ms": 3000,
             "metadata.max.retention.bytes": 1048576,
-            **({"log.flush.interval.messages": 1} if given.synced else {}),
+            **(UNSYNCED_BROKER if given.unsynced else {}),
             **self.site.quorum_configs(range(1, given.nodes + 1), given.dynamic_quorum),
             **self.site.memory_configs(),
             **group_load.BROKER_CONFIG,
@@ -246,7 +247,7 @@ class Run:
         if any(kind in SILENT_FAULTS for kind in kinds):
             create_probe_topic(self.given.logbus, self.nodes[0].id)
         # Apache Kafka removes tombstones that an absent replica still needs.
-        self.compacted = CompactedTopic(self.cluster, self.given.seed, cleans_tombstones=not self.given.canary)
+        self.compacted = CompactedTopic(self.cluster, self.given.seed, cleans_tombstones=not self.given.canary, is_broker_unsynced=self.given.unsynced)
         self.wait_until_in_sync()
         self.brief = brief.Brief(self.cluster, self.events)
         self.say(f"{len(self.nodes)} nodes, {len(self.topics)} topics of {self.given.partitions} partitions")
@@ -305,7 +306,7 @@ class Run:
 
     def faults(self, kinds):
         """Injects the fault that may lose records last: what a copy was made of could be gone, and the copy not."""
-        if self.given.synced or LOSSY not in kinds:
+        if not self.given.unsynced or LOSSY not in kinds:
             self.inject_rounds(kinds, self.seconds)
             return
         others = [kind for kind in kinds if kind != LOSSY]
@@ -401,7 +402,7 @@ class Run:
         count = merge([self.events.path, *self.clients.event_files, *(self.copies.event_files if self.copies else [])], finals, path)
         self.say(f"judging {count:,} events")
         # A sync takes its time, and so do acknowledgements that are on their way when the power goes.
-        allowed = [] if self.given.synced else ["--unsynced", f"{self.unsynced_seconds + SYNC_SECONDS}s"]
+        allowed = ["--unsynced", f"{self.checkpoint_seconds + SYNC_SECONDS}s"] if self.given.unsynced else []
         verdict = subprocess.run([self.given.logbus, "sim", "check", path, *allowed], capture_output=True, text=True)
         print(verdict.stdout, end="")
         if verdict.returncode != 0:
@@ -518,7 +519,7 @@ def main():
 
     isolate()
     from tests.suites.chaos.canary import CANARY_FAULTS, SHARED_FAULTS
-    from tests.suites.chaos.faults import KINDS, MORE_KINDS
+    from tests.suites.chaos.faults import DEAD_NODE, KINDS, MORE_KINDS
     from tests.suites.chaos.tiered import STORE_FAULTS
 
     kinds = given.only or ([*SHARED_FAULTS, *CANARY_FAULTS] if given.canary else [*KINDS, *(STORE_FAULTS if given.tiered else ())])
@@ -529,6 +530,11 @@ def main():
         kinds = [kind for kind in kinds if kind != "move between disks"]
     if not given.only and set(given.layout[: given.nodes]) == {"one-dir"}:
         kinds = [kind for kind in kinds if kind != "slow writes"]
+    if DEAD_NODE in kinds and (given.unsynced or given.canary or given.nodes < MIN_NODES):
+        if given.only:
+            print(f"chaos: the fault `{DEAD_NODE}` needs at least {MIN_NODES} logbus nodes that sync", file=sys.stderr)
+            return 2
+        kinds.remove(DEAD_NODE)
     for kind in given.only or []:
         if need := unmet_need(kind, given.setting, given.nodes):
             print(f"chaos: the fault `{kind}` needs {need}", file=sys.stderr)

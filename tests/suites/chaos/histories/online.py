@@ -301,10 +301,9 @@ def set_configs(world: World, topic: str, configs: Mapping[str, object]) -> None
 def create_topic(world: World, name: str, kind: str, predecessor: Topic | None = None) -> Topic:
     """Creates and fills a topic. The producers of its deleted predecessor continue with their next sequence numbers."""
     dice, brokers = world.dice, world.healthy()
-    factor = min(len(brokers), dice.choice((1, 2, 2, 3)))
+    factor = min(len(brokers), 3 if world.has_default_replication else dice.choice((1, 2, 2, 3)))
     replicas = [dice.sample(brokers, factor) for _ in range(dice.randint(1, 2))]
-    synced = {"flush.messages": 1} if world.sync == "topics" else {}
-    configs = {"internal.segment.bytes": SEGMENT_BYTES, **CONFIGS[kind], **synced}
+    configs = {"internal.segment.bytes": SEGMENT_BYTES, **CONFIGS[kind]}
     request(world, "CreateTopics", lambda broker: wire.create_topic(broker, name, replicas, configs), TOPIC_EXISTS)
     partitions = [Expected(name, index, ids, kind == "compacted") for index, ids in enumerate(replicas)]
     topic = world.topics[name] = Topic(name, kind, f"{name}#{next(world.numbers)}:".encode(), partitions)
@@ -376,7 +375,8 @@ def reassign(world: World) -> None:
     brokers = world.healthy()
     if len(world.brokers) > 1 and brokers:
         chosen = _some(world, world.available())
-        targets = [(partition, world.dice.sample(brokers, world.dice.randint(1, len(brokers)))) for partition in chosen]
+        min_factor = len(brokers) if world.has_default_replication else 1
+        targets = [(p, world.dice.sample(brokers, world.dice.randint(min_factor, len(brokers)))) for p in chosen]
         reassign_to(world, [(p, replicas) for p, replicas in targets if replicas != p.replicas], "reassign")
 
 

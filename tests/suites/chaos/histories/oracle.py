@@ -27,7 +27,7 @@ KINDS = {
     "destroyed": "the broker removed records for good without an order",
     "silent-loss": "`health` or the log does not report an unavoidable loss",
     "silent-wait": "a partition waits for a replica, and `health` does not name the command that ends the wait",
-    "needless-wait": "a partition waits for a broker that stopped while the partition kept its minimum ISR",
+    "needless-wait": "a partition waits for a broker, although a running replica has every committed record",
     "false-alarm": "`health` reports a loss in a partition that has lost nothing",
     "needless-warning": "`health` has a finding that no step explains",
     "unavailable": "requests stall in an outage of the network or under a stress, or a node returns too slowly",

@@ -23,9 +23,9 @@ from . import (
 )
 from .levels import ALL_LEVELS
 from .oracle import Expected
-from .world import OFFSETS, REMOTE_METADATA, SYNCS, TRANSACTIONS, World, disks_with
+from .world import OFFSETS, REMOTE_METADATA, TRANSACTIONS, World, disks_with
 
-# A run of many histories fails unless each of these has taken effect.
+# A run of many histories fails unless each of these has taken effect, and each of those of its mode.
 EFFECTS = (
     "create a plain topic",
     "create a compacted topic",
@@ -59,16 +59,9 @@ EFFECTS = (
     "stop all",
     "kill all",
     "power cut of all",
-    "replicas keep different tails",
     "start one after another",
-    "wait for a replica reported",
     "a replica returns in time",
-    "the wait for a replica times out",
-    "automatic unclean election",
-    "go on without a replica",
-    "a late replica is set aside",
     "a node stays dead after a power cut",
-    "flip a bit in the longest log",
     "leaders are elected without a stopped broker",
     *transactions.EFFECTS,
     "replicas keep different local segments",
@@ -112,7 +105,6 @@ EFFECTS = (
     *stresses.EFFECTS.values(),
     *(f"setting {part}" for part in DRAWN_PARTS),
     *map(str, ALL_LEVELS),
-    *SYNCS.values(),
     FORWARDED,
     DROPPED,
     QUERIES,
@@ -121,6 +113,16 @@ EFFECTS = (
     "retry checked",
     "group offset checked",
     "loss report checked",
+)
+SYNCED_EFFECTS = (power_cuts.NO_OUTAGE, *transactions.SYNCED_EFFECTS)
+UNSYNCED_EFFECTS = (
+    "replicas keep different tails",
+    "wait for a replica reported",
+    "the wait for a replica times out",
+    "automatic unclean election",
+    "go on without a replica",
+    "a late replica is set aside",
+    "flip a bit in the longest log",
 )
 # The steps of each value of `--only`.
 SELECTIONS = {"power-cuts": power_cuts.STEPS, "tiering": buckets.STEPS, "networks": networks.STEPS}
@@ -151,9 +153,6 @@ def follow_internal_topic(world: World, name: str) -> None:
     world.internal[name] = Expected(name, 0, world.state((name, 0)).replicas, is_compacted=name != REMOTE_METADATA)
     if name != REMOTE_METADATA:
         configs = {"internal.segment.bytes": online.SEGMENT_BYTES, "min.cleanable.dirty.ratio": 0.01}
-        if name == OFFSETS and world.sync == "topics":
-            # The broker syncs the state of transactions by itself, but not ordinary offset commits.
-            configs["flush.messages"] = 1
         online.set_configs(world, name, configs)
 
 

@@ -1,7 +1,9 @@
 """All nodes lose power at once, and start again in any order.
 
-The oracle reads the disks and the bucket before the start. An acknowledged record that a returning replica or the
-bucket still has must be served. A replica that returns after the cluster went on without it must set its own aside.
+By default, every in-sync replica must have every acknowledged record, and any of them must lead without the others.
+
+The oracle also reads the disks and the bucket before the start. An acknowledged record that a returning replica or
+the bucket has must be served. A replica that returns after the cluster went on without it must set its own aside.
 """
 
 from __future__ import annotations
@@ -32,8 +34,9 @@ ENDINGS = {
     "timeout": "it times out",
     "config": "its session expires",
 }
+NO_OUTAGE = "in-sync replicas lead without a node that never returns"
 # What the run's report counts, besides the steps.
-ACKNOWLEDGED = "records acknowledged since the last sync of all disks"
+ACKNOWLEDGED = "records acknowledged just before a power cut"
 UNAVOIDABLE = "records that no disk had which returned in time"
 AVOIDABLE = "records lost that such a disk or the bucket still had"
 AVOIDABLE_BY_DEFAULT = f"of those, lost with {UNCLEAN_ELECTION}=false"
@@ -53,6 +56,8 @@ class PowerCut:
     # The brokers that ran until the cut, and the partitions that accepted writes on them.
     running: list[Server] = field(default_factory=list)
     writable: list[Expected] = field(default_factory=list)
+    # The ISR of each partition at the time of the cut.
+    isrs: dict[Expected, set[int]] = field(default_factory=dict)
     # The acknowledged records that only the absent broker has.
     left_behind: dict[Expected, list[Record]] = field(default_factory=dict)
 
@@ -104,7 +109,7 @@ def _leave_a_replica_behind(world: World, focus: Expected) -> None:
 
 
 def _write_tails(world: World, cut: PowerCut) -> None:
-    """Writes in rounds, and syncs another broker after each, so that every replica keeps a different tail."""
+    """Writes in rounds. Another unsynced broker is synced after each, so that every replica keeps a different tail."""
     cut.running, cut.writable = world.running(), world.available(world.all_partitions())
     partitions = [partition for partition in cut.writable if partition.topic in world.topics]
     order: list[Server | None] = [*world.dice.sample(cut.running, len(cut.running))]
@@ -116,7 +121,7 @@ def _write_tails(world: World, cut: PowerCut) -> None:
         if world.internal[OFFSETS] in cut.writable:
             cut.commits.append(online.commit(world, BUSY_GROUP, cut.focus))
         cut.workload.work()
-        if node:
+        if node and not world.is_synced:
             _sync(node)
     tiered = [partition for partition in partitions if world.topics[partition.topic].kind == "tiered"]
     if tiered and world.dice.random() < 0.4:
@@ -252,16 +257,34 @@ def _start_in_any_order(world: World, cut: PowerCut, nodes: list[Server]) -> Non
     world.effects["start one after another"] += len(order) > 1
 
 
-def _choose_absent(world: World, cut: PowerCut) -> Server | None:
+def _choose_absent(world: World, cut: PowerCut, probability: float) -> Server | None:
     """Chooses a broker that the quorum can spare, and that was not the only one to run until the cut."""
     candidates = [node for node in world.brokers if node.id not in world.voters or len(world.voters) == 3]
-    weights = {node: 1 if node in cut.running else 2 for node in candidates if cut.running != [node]}
-    return world.choose(weights) if weights and world.dice.random() < 0.7 else None
+    # The harder case: a synced cluster must spare a broker that was in sync, and an unsynced one waits for any.
+    weights = {node: 2 if (node in cut.running) == world.is_synced else 1 for node in candidates}
+    weights = {node: weight for node, weight in weights.items() if cut.running != [node]}
+    return world.choose(weights) if weights and world.dice.random() < probability else None
 
 
 def _wait_for_leaders(world: World, partitions: list[Expected]) -> None:
     for partition in partitions:
         world.retry("Metadata", functools.partial(world.leader, partition.key))
+
+
+def _check_in_sync_replicas_lead(world: World, cut: PowerCut, absent: Server) -> bool:
+    """Requires a leader wherever an in-sync replica has returned. Returns whether one did without an in-sync broker."""
+    partitions = [partition for partition, isr in cut.isrs.items() if isr - {absent.id}]
+
+    def check() -> None:
+        states = world.states()
+        if offline := [partition for partition in partitions if states[partition.key].leader in (-1, absent.id)]:
+            text = f"{offline[0]} waits for broker {absent.id}, although its ISR was {sorted(cut.isrs[offline[0]])}"
+            raise Violation("needless-wait", text)
+
+    with world.unless_ignored():
+        world.retry("Metadata", check)
+        return any(absent.id in cut.isrs[partition] for partition in partitions)
+    return False
 
 
 def _check_wait_is_reported(world: World, partitions: list[Expected]) -> None:
@@ -278,13 +301,14 @@ def _check_wait_is_reported(world: World, partitions: list[Expected]) -> None:
             world.retry("run `health`", check)
 
 
-def _start_without(world: World, cut: PowerCut, absent: Server) -> None:
-    """Starts all other nodes. The absent broker returns in time, late or never."""
+def _start_without(world: World, cut: PowerCut, absent: Server, is_dead: bool) -> None:
+    """Starts all other nodes. The absent broker returns in time or late, unless it is dead."""
     others = [node for node in world.nodes if node is not absent]
-    # No timeout ends the wait for a broker that was in sync.
-    endings = {"return": 3, "election": 4, "timeout": 0 if absent in cut.running else 7}
+    # No timeout ends the wait for a broker that was in sync, and synced replicas need none for another.
+    may_time_out = not world.is_synced and absent not in cut.running
+    endings = {"return": 0 if is_dead else 3, "election": 4, "timeout": 7 if may_time_out else 0}
     ending = "config" if cut.has_unclean_election else world.choose(endings)
-    world.say(f"broker {absent.id} stays down, and the wait will end when {ENDINGS[ending]}")
+    world.say(f"broker {absent.id} stays down, and any wait will end when {ENDINGS[ending]}")
     _read_disks(world, cut, world.nodes if ending == "return" else others)
     if ending == "timeout":
         world.recovery_timeout_ms = SHORT_RECOVERY_TIMEOUT_MS + 6 * world.site.setting.connect_ms
@@ -293,6 +317,7 @@ def _start_without(world: World, cut: PowerCut, absent: Server) -> None:
     else:
         _start_in_any_order(world, cut, others)
     online.wait_for_ejection(world, absent, world.all_partitions())
+    has_spared_a_replica = world.is_synced and _check_in_sync_replicas_lead(world, cut, absent)
     # A tiered partition needs its remote log metadata first.
     partitions = [p for p in reversed(world.all_partitions()) if p.replicas != [absent.id]]
     _wait_for_leaders(world, [p for p in partitions if absent.id not in p.replicas])
@@ -315,12 +340,15 @@ def _start_without(world: World, cut: PowerCut, absent: Server) -> None:
     for partition in world.available():
         if world.dice.random() < 0.7:
             online.write_new_keys(world, partition, 2)
-    if world.dead or world.dice.random() < 0.6:
+    if not is_dead:
         bring_up(world, absent)
-    else:
-        cut.left_behind.clear()
-        incidents.bury(world, absent)
-        world.did("a node stays dead after a power cut")
+        return
+
+    cut.left_behind.clear()
+    incidents.bury(world, absent)
+    world.did("a node stays dead after a power cut")
+    if has_spared_a_replica and not cut.has_unclean_election:
+        world.did(NO_OUTAGE)
 
 
 def _counts_as_last_leader(world: World, partition: Expected, damaged: Server, last_leader: int) -> bool:
@@ -379,8 +407,8 @@ def _check_set_aside(world: World, partition: Expected, late: Server, records: l
     world.did("a late replica is set aside", f"{describe(lost)} of {partition}")
 
 
-def cut_power(world: World) -> None:
-    """All nodes lose what they have not synced. With `flush.messages=1`, that includes no acknowledged record."""
+def cut_power(world: World, loses_a_node: bool = False) -> None:
+    """All nodes lose what they have not synced. By default, that includes no acknowledged record."""
     with world.indented():
         cut = _prepare(world)
         cut.workload.work()
@@ -388,17 +416,19 @@ def cut_power(world: World) -> None:
             _leave_a_replica_behind(world, cut.focus)
         with world.own_dice():
             _write_tails(world, cut)
-        absent = _choose_absent(world, cut)
+        absent = _choose_absent(world, cut, 1 if loses_a_node else 0.6)
         with world.side_dice("longest log"):
             longest = None if absent else _lengthen_one_log(world, cut)
         last_leader = world.state(cut.focus.key).leader
         cut.workload.work_until_cut()
+        states = world.states()
+        cut.isrs = {p: set(states[p.key].isr) for p in world.all_partitions() if states[p.key].leader > 0}
 
     _switch_off(world)
     damaged = longest if longest and _damage_longest_log(world, cut.focus, longest) else None
 
     if absent:
-        _start_without(world, cut, absent)
+        _start_without(world, cut, absent, is_dead=loses_a_node)
     else:
         _read_disks(world, cut, world.nodes)
         _start_in_any_order(world, cut, world.nodes)
@@ -416,4 +446,9 @@ def cut_power(world: World) -> None:
     cut.workload.delete_topics()
 
 
-STEPS: dict[Step, int] = {cut_power: 36}
+def cut_power_and_lose_a_node(world: World) -> None:
+    # A history has only one spare address for a replacement.
+    cut_power(world, loses_a_node=not world.dead)
+
+
+STEPS: dict[Step, int] = {cut_power: 24, cut_power_and_lose_a_node: 12}

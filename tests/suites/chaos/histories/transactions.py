@@ -31,15 +31,15 @@ SOURCE_RECORD_COUNT = 60
 # The first record of each partition. No transaction has written it.
 FIRST_KEY = b"first"
 
-OPEN_SYNCED = "a transaction is open in a power cut, synced topic"
-OPEN_UNSYNCED = "a transaction is open in a power cut, default configs"
+OPEN = "a transaction is open in a power cut"
 LARGE = "a transaction of 5 MB is open in a power cut"
 CONTINUED = "a producer commits its transaction after a power cut"
 EXPIRED = "a transaction times out after a power cut"
 ONLY_OFFSET = "a copier has sent only its offset in a power cut, and then commits"
 COPIED = "exactly-once copier checked"
 PROTOCOLS = {1: "transaction protocol v1 checked", 2: "transaction protocol v2 checked"}
-EFFECTS = (OPEN_SYNCED, OPEN_UNSYNCED, LARGE, CONTINUED, EXPIRED, ONLY_OFFSET, COPIED, *PROTOCOLS.values())
+EFFECTS = (OPEN, LARGE, *PROTOCOLS.values())
+SYNCED_EFFECTS = (CONTINUED, EXPIRED, ONLY_OFFSET, COPIED)
 
 
 def _create_topic(world: World, name: str, count: int, configs: Mapping[str, object]) -> list[Expected]:
@@ -69,15 +69,12 @@ def _describe(keys: list[bytes]) -> str:
 class Application:
     """A transactional producer. Its topic has two partitions, and the same name as its transactional ID."""
 
-    def __init__(self, world: World, role: str, is_synced: bool = True) -> None:
+    def __init__(self, world: World, role: str) -> None:
         self.world = world
         self.name = f"{role}-{next(world.numbers)}"
-        self.is_synced = is_synced
         # Older clients use version 1 at every feature level.
         self.protocol = world.dice.choice((1, 2, 2)) if world.options.levels.has_transaction_v2 else 1
-        self.configs = {"segment.bytes": world.dice.choice((1 << 20, 1 << 30))} if is_synced else {}
-        if is_synced and world.sync != "broker":
-            self.configs["flush.messages"] = 1
+        self.configs = {"segment.bytes": world.dice.choice((1 << 20, 1 << 30))} if world.is_synced else {}
         self.partitions = _create_topic(world, self.name, 2, self.configs)
 
         self.committed: dict[Expected, list[bytes]] = {partition: [] for partition in self.partitions}
@@ -158,7 +155,7 @@ class Application:
 
     def resume(self) -> None:
         """Continues after the cut, most often as a new instance."""
-        if self.pending and self.is_synced and self.world.dice.random() < 0.25:
+        if self.pending and self.world.is_synced and self.world.dice.random() < 0.25:
             self.end(commits=True)
             self.world.did(CONTINUED, self.name)
         else:
@@ -189,7 +186,7 @@ class BulkLoader(Application):
         for _ in range(LARGE_RECORD_COUNT):
             self.send(self.partitions[0], self.new_key(), LARGE_RECORD_BYTES)
         self.world.did(LARGE, self.name)
-        if self.is_synced:
+        if self.world.is_synced:
             return
 
         # The records survive only if the writeback ends and the file system then commits its journal.
@@ -304,15 +301,15 @@ class Workload:
             return
 
         with world.side_dice("transactions"):
-            if not world.is_synced and world.dice.random() < 0.5:
-                # Default configs only promise that the broker's early writeback does not expose a transaction.
-                self.applications.append(BulkLoader(world, "bulk", is_synced=False))
+            if not world.is_synced:
+                # An unsynced broker only promises that its early writeback does not expose a transaction.
+                self.applications.append(BulkLoader(world, "bulk"))
                 return
 
             self.applications += [Application(world, "payments"), Copier(world)]
             if world.dice.random() < 0.2:
                 self.applications.append(BulkLoader(world, "bulk"))
-            # An application's sync can save the state of those before it, so any of them may be the last.
+            # A sync for one application can hide a missing one for those before it, so any of them may be the last.
             world.dice.shuffle(self.applications)
             if world.dice.random() < 0.25:
                 self.applications.append(AbandonedProducer(world, "abandoned"))
@@ -333,7 +330,7 @@ class Workload:
                 for application in self.applications:
                     application.work_until_cut()
                     if application.pending:
-                        self.world.did(OPEN_SYNCED if application.is_synced else OPEN_UNSYNCED, application.name)
+                        self.world.did(OPEN, application.name)
 
     def resume_and_check(self) -> None:
         with self.world.side_dice("transactions"):

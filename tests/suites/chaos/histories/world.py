@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
+from tests.harness.configs import UNSYNCED_BROKER
 from tests.harness.isolated.disks import Disk
 from tests.harness.isolated.setting import Setting
 from tests.harness.isolated.shell import run
@@ -40,8 +41,6 @@ HOUR_MS = 3_600_000
 # The roles of the nodes: `c` is a controller, `b` a broker.
 SHAPES = ("cb", "c b", "c b b", "c b b", "c b b", "cb b", "c b b b", "c b b b", "cb cb cb", "cb cb cb", "cb cb cb")
 OFFSETS, TRANSACTIONS, REMOTE_METADATA = "__consumer_offsets", "__transaction_state", "__remote_log_metadata"
-# What is synced before an acknowledgement, and the config that does it.
-SYNCS = {"none": "no sync", "topics": "flush.messages=1", "broker": "log.flush.interval.messages=1"}
 SETTINGS = {
     "auto.create.topics.enable": "false",
     "auto.leader.rebalance.enable": "false",
@@ -93,8 +92,8 @@ class Options:
     only: str | None
     setting: Setting
     levels: Levels
-    # A key of `SYNCS`, or None to draw one.
-    sync: str | None
+    # Whether the brokers sync records before they acknowledge them, as logbus does by default.
+    is_synced: bool
 
 
 class World:
@@ -143,15 +142,14 @@ class World:
         roles = dict(enumerate(shape.split(), start=1))
         self.voters = [number for number, role in roles.items() if "c" in role]
         count = sum("b" in role for role in roles.values())
-        self.min_isr = min(count, dice.choice((1, 1, 2)))
+        self.is_synced = options.is_synced
+        # With three replicas and a minimum of two, no power cut has an excuse for a lost record.
+        self.has_default_replication = self.is_synced and options.only == "power-cuts"
+        self.min_isr = 2 if self.has_default_replication else min(count, dice.choice((1, 1, 2)))
         self.has_tiering = dice.random() < {"power-cuts": 0, "tiering": 1, "networks": 0.5, None: 0.5}[options.only]
-        drawn_sync = self._draw_sync()
-        self.sync = options.sync or drawn_sync
-        self.is_synced = self.sync != "none"
+        # A single broker that syncs often leaves a power cut little to lose.
+        self.syncs_rarely = dice.random() < 0.5
         self.has_dynamic_quorum = dice.random() < 0.6 and options.levels.allows_dynamic_quorum
-        with self.side_dice("periodic sync"):
-            # A single broker that syncs often leaves a power cut little to lose.
-            self.syncs_rarely = self.dice.random() < 0.5
         # The probability that more than 1 MiB of metadata follows a step.
         self.churn = dice.choice((0, 0, 0.2, 0.5))
         self.bucket = self.home / "bucket"
@@ -174,20 +172,15 @@ class World:
             "remote.log.storage.system.enable": str(self.has_tiering).lower(),
             "follower.fetch.last.tiered.offset.enable": dice.choice(("true", "true", "false")),
         }
-        if self.sync == "broker":
-            self._settings["log.flush.interval.messages"] = 1
+        if not self.is_synced:
+            self._settings.update(UNSYNCED_BROKER)
         self.nodes: list[Server] = []
         self.brokers: list[Server] = []
         for role in roles.values():
             self.add_node(role)
         kind = "dynamic" if self.has_dynamic_quorum else "static"
-        configs = f"min.insync.replicas={self.min_isr}, {SYNCS[self.sync]}, {options.levels}"
+        configs = f"min.insync.replicas={self.min_isr}, {'synced' if self.is_synced else 'unsynced'}, {options.levels}"
         self.say(f"nodes 1 to {len(roles)} with the roles {shape}, a {kind} quorum, {configs}")
-
-    def _draw_sync(self) -> str:
-        is_synced = self.dice.random() < 0.3
-        with self.side_dice("sync"):
-            return self.dice.choice(("topics", "broker", "broker")) if is_synced else "none"
 
     def add_node(self, role: str) -> Server:
         """Creates a node with the next ID and empty disks."""
