@@ -23,6 +23,7 @@ Apache Kafka needs Java and Maven. To try things by hand: `scripts/python -m tes
     fault_proxy               a TCP proxy that delays, refuses, resets or hangs connections
     link                      such a proxy for each broker, as a slow link for logbus's tools
     small_disk                a file system in memory that has a size; needs root
+    power                     power cuts of a cluster on loopback; needs root
     distant_cluster           a listener behind such proxies, which counts a command's round trips
     managed                   proxies that make a cluster look like Azure Event Hubs or MSK Serverless
     busy_groups               200 healthy groups that fill `__consumer_offsets`

@@ -1,11 +1,14 @@
-"""Upgrades a cluster from the previous release one node at a time, and then downgrades it, under load.
+"""Upgrades a cluster from the previous release one node at a time, and then downgrades it, under load. Needs root.
 
     combined                 three combined nodes
     tiered                   the same with tiered topics, which each version must upload and read from the bucket
     dedicated-controllers    three brokers and three controllers, with the commands of docs/upgrading.md
 
-Whenever the versions are mixed, all nodes also crash at once, and every partition must get a leader again.
-No acknowledged record may be lost or duplicated, and no client may fail.
+Whenever the versions are mixed, all nodes also lose power at once, and every partition must get a leader again.
+No acknowledged record, offset commit or transaction may be lost or duplicated, and no client may fail.
+
+One new broker in the ISR is enough for that: it has synced everything, and both releases elect the most complete log.
+Brokers of 0.8.0 alone may lose their last minute, so the nodes are only killed while no broker runs the new release.
 """
 
 import argparse
@@ -22,10 +25,13 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 from tests.harness import ROOT, LogbusCluster, Node, holds_within, isolate, run
+from tests.harness.power import PowerSupply
+from tests.harness.small_disk import use_private_mounts
 from tests.suites.migration.load import TOPICS, WAIT_SECONDS, Load
 from tests.suites.upgrade import documented_steps, previous_release, tiered
 
@@ -39,8 +45,18 @@ TIERED = "tiered"
 DEDICATED = "dedicated-controllers"
 SCENARIOS = (COMBINED, TIERED, DEDICATED)
 
+
+class MixedCluster(LogbusCluster):
+    """A cluster that starts with the old binary."""
+
+    def __init__(self, old: str, new: str, **options: Any) -> None:
+        super().__init__(old, **options)
+        self.new = new
+        self.power = PowerSupply(self)
+
+
 # Changes every node of a cluster to a binary.
-Roll = Callable[[LogbusCluster, Load, str], None]
+Roll = Callable[[MixedCluster, Load, str], None]
 
 
 def log(text: str) -> None:
@@ -87,16 +103,20 @@ def active_controller(cluster: LogbusCluster) -> Node | None:
     return cluster.nodes.get(json.loads(done.stdout)["data"]["leader_id"]) if done.returncode == 0 else None
 
 
-def crash_all(cluster: LogbusCluster, load: Load) -> None:
-    """Kills all nodes at once. Two controllers with the same version start first, so that one of them is elected."""
+def crash_all(cluster: MixedCluster, load: Load) -> None:
+    """Crashes all nodes at once. Two controllers with the same version start first, so that one of them is elected."""
     binaries = {node: documented_steps.running_binary(node) for node in cluster.controllers}
     versions = Counter(binaries.values())
     last, *majority = sorted(cluster.controllers, key=lambda node: versions[binaries[node]])
 
-    for node in cluster.nodes.values():
-        node.send_signal(signal.SIGSTOP)
-    for node in cluster.nodes.values():
-        node.kill()
+    cuts_power = any(documented_steps.running_binary(node) == cluster.new for node in cluster.brokers)
+    if cuts_power:
+        cluster.power.cut()
+    else:
+        for node in cluster.nodes.values():
+            node.send_signal(signal.SIGSTOP)
+        for node in cluster.nodes.values():
+            node.kill()
 
     for node in cluster.nodes.values():
         if node is not last:
@@ -104,7 +124,8 @@ def crash_all(cluster: LogbusCluster, load: Load) -> None:
     assert holds_within(lambda: active_controller(cluster), WAIT_SECONDS, pause=0.5), "no controller is elected"
     last.start()
     wait_for_recovery(cluster, load)
-    log(f"recovered from a crash of all nodes, under a controller with {binaries[majority[0]]}")
+    crash = "power cut" if cuts_power else "kill"
+    log(f"recovered from a {crash} of all nodes, under a controller with {binaries[majority[0]]}")
 
 
 @contextlib.contextmanager
@@ -128,7 +149,7 @@ def open_transaction(cluster: LogbusCluster, name: str) -> Iterator[list[str]]:
     producer.commit_transaction(WAIT_SECONDS)
 
 
-def roll_combined(cluster: LogbusCluster, load: Load, binary: str, is_tiered: bool = False) -> None:
+def roll_combined(cluster: MixedCluster, load: Load, binary: str, is_tiered: bool = False) -> None:
     if is_tiered:
         check_bucket(cluster, load)
 
@@ -144,7 +165,7 @@ def roll_combined(cluster: LogbusCluster, load: Load, binary: str, is_tiered: bo
             crash_all(cluster, load)
 
 
-def roll_as_documented(cluster: LogbusCluster, load: Load, binary: str) -> None:
+def roll_as_documented(cluster: MixedCluster, load: Load, binary: str) -> None:
     for_all, for_controllers = documented_steps.restart_commands()
     # The operator's tools have the version that the cluster starts with.
     tools = documented_steps.running_binary(cluster.brokers[0])
@@ -197,7 +218,7 @@ def read_everything(cluster: LogbusCluster) -> Counter[str]:
     return values
 
 
-def upgrade_and_downgrade(cluster: LogbusCluster, old: str, new: str, roll: Roll) -> list[str]:
+def upgrade_and_downgrade(cluster: MixedCluster, old: str, new: str, roll: Roll) -> list[str]:
     """Returns the problems."""
     spanning: list[str] = []
     with Load(cluster.librdkafka_config(), log, max_pause_seconds=WAIT_SECONDS) as load:
@@ -221,18 +242,18 @@ def run_scenario(name: str, old: str, new: str, home: Path) -> list[str]:
     topic_options = ["-p", str(PARTITIONS)]
     roll: Roll
     if name == DEDICATED:
-        cluster = LogbusCluster(old, controllers=3, configs=CONFIGS, home=home)
+        cluster = MixedCluster(old, new, controllers=3, configs=CONFIGS, home=home)
         documented_steps.install(cluster, old)
         roll = roll_as_documented
     elif name == TIERED:
-        cluster = LogbusCluster(old, configs=CONFIGS | tiered.create_bucket(home / "bucket"), home=home)
+        cluster = MixedCluster(old, new, configs=CONFIGS | tiered.create_bucket(home / "bucket"), home=home)
         topic_options += tiered.TOPIC_OPTIONS
         roll = functools.partial(roll_combined, is_tiered=True)
     else:
-        cluster = LogbusCluster(old, configs=CONFIGS, home=home)
+        cluster = MixedCluster(old, new, configs=CONFIGS, home=home)
         roll = roll_combined
 
-    with cluster:
+    with cluster.power, cluster:
         run(old, "topics", "create", *TOPICS, SPANNING, *topic_options, *cluster.connection())
         return upgrade_and_downgrade(cluster, old, new, roll)
 
@@ -249,6 +270,7 @@ def main() -> int:
 
     old = os.path.realpath(options.old or previous_release.binary())
     new = os.path.realpath(options.logbus)
+    use_private_mounts()
     home = Path(tempfile.mkdtemp(prefix="logbus-upgrade-"))
     isolate(home)
     log(f"from {run(old, '--version').strip()} to {run(new, '--version').strip()} and back, logs in {home}")
