@@ -22,6 +22,10 @@ from tests.suites.groups.workload import PARTITIONS, Environment, Failure, Workl
 
 Partition = tuple[str, int]
 
+# After a slow or lost response, librdkafka 2.17 can report its previous assignment while it already takes the next one.
+# The coordinator then gives those partitions to another member, as Apache Kafka's does. The next heartbeats correct that.
+STALE_REPORT_NANOS = 5 * 10**9
+
 
 @dataclass
 class Ownership:
@@ -38,6 +42,12 @@ class Ownership:
     first_offset: int | None = None
     next_offset: int = 0
     committed_offset: int = 0
+    # When the member was told that it no longer has the partition.
+    released: int | None = None
+
+    def may_follow_stale_report(self) -> bool:
+        is_brief = self.released is not None and self.released - self.start < STALE_REPORT_NANOS
+        return is_brief and ".librdkafka." in self.member
 
 
 def ownerships(member: Member) -> list[Ownership]:
@@ -57,7 +67,8 @@ def ownerships(member: Member) -> list[Ownership]:
                 periods.append(Ownership(member.name, partition, nanos))
                 owned[partition] = periods[-1]
             elif kind in ("revoked", "lost"):
-                owned.pop(partition, None)
+                if partition in owned:
+                    owned.pop(partition).released = nanos
             elif partition in owned:
                 period, offset = owned[partition], int(fields[2])
                 period.first_offset = offset if period.first_offset is None else period.first_offset
@@ -71,7 +82,7 @@ def assignment(member: Member) -> set[Partition]:
     return {partition for partition, kind in last.items() if kind == "assigned"}
 
 
-def ownership_problems(periods: list[Ownership]) -> Iterator[str]:
+def ownership_problems(periods: list[Ownership], excuses_stale_reports: bool) -> Iterator[str]:
     by_partition = defaultdict(list)
     for period in sorted(periods, key=lambda period: period.start):
         if period.end is not None:
@@ -79,7 +90,10 @@ def ownership_problems(periods: list[Ownership]) -> Iterator[str]:
     overlaps, rewinds = [], []
     for earlier, later in (pair for owners in by_partition.values() for pair in itertools.combinations(owners, 2)):
         if earlier.end is not None and later.start < earlier.end:
-            overlaps.append((earlier, later))
+            if excuses_stale_reports and (earlier.may_follow_stale_report() or later.may_follow_stale_report()):
+                print(f"excused: librdkafka briefly shared a partition: {earlier}, {later}", flush=True)
+            else:
+                overlaps.append((earlier, later))
         elif later.first_offset is not None and later.first_offset < earlier.committed_offset:
             rewinds.append((earlier, later))
     yield from summarize("partitions with two owners", overlaps)
@@ -130,7 +144,8 @@ class Consumers(Workload):
 
     def verify(self) -> Iterator[str]:
         yield from summarize("records that were read but not produced", self.reads() - self.feed.acked.items())
-        yield from ownership_problems([period for member in self.members for period in ownerships(member)])
+        periods = [period for member in self.members for period in ownerships(member)]
+        yield from ownership_problems(periods, excuses_stale_reports=self.group_type == "Consumer")
         yield from (f"{client} never committed" for client in self.clients if not self.has_committed(client))
 
     def has_committed(self, client: str) -> bool:
