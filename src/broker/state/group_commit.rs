@@ -4,9 +4,9 @@
 //! A log has at most one sync in progress. It covers the appends made before it began. Later appends wait for the next
 //! sync, which covers them all.
 //!
-//! An acknowledged producer usually sends again immediately, so the next sync lingers for those appends, at most as
-//! long as the last commit took. Otherwise half of the requests in flight would always wait for the other half's sync.
-//! The followers get the appends together too, so that they also need only one sync.
+//! An acknowledged producer usually sends again immediately, so the next sync lingers for those appends. Otherwise half of
+//! the requests in flight would always wait for the other half's sync. The followers get the appends together too, so that
+//! they also need only one sync. Lingering only delays producers that do not wait for acknowledgements, so it backs off.
 
 use std::time::{Duration, Instant};
 
@@ -14,8 +14,8 @@ use logbus_model::Offset;
 
 /// Maximum linger time, even after a disk stall.
 const MAX_LINGER: Duration = Duration::from_millis(20);
-/// Number of syncs that skip lingering after more than a quarter of the expected appends failed to arrive.
-const LINGER_BACKOFF_SYNCS: u8 = 32;
+/// A sync lingers for at most this many times as long as the last commit took.
+const LINGER_COMMIT_TIMES: u32 = 4;
 
 /// Contiguous offset range from the first to the last waiting append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +89,9 @@ enum Stage {
     Idle,
     /// The log is queued, and waits for the expected appends until this time.
     Lingering(Instant),
-    /// The log is queued for the next round.
+    /// The log is queued for the next round, and the expected appends have arrived.
+    Gathered,
+    /// The log is queued for the next round without lingering.
     Ready,
     Syncing,
 }
@@ -108,7 +110,9 @@ struct Linger {
     /// The time of the last sync or commit.
     last_progress: Option<Instant>,
     /// Number of syncs that will skip lingering.
-    backoff_syncs: u8,
+    skipped_syncs: u8,
+    /// Grows each time that lingering is wasted, and shrinks each time that it pays.
+    backoff: u8,
 }
 
 /// The notification that a log's flusher needs.
@@ -201,15 +205,15 @@ impl GroupCommit {
 
         // Appends that come long after the last commit are no reaction to it.
         let is_prompt = linger.last_progress.is_some_and(|time| now <= time + MAX_LINGER);
-        let until = now + linger.commit_time.min(MAX_LINGER);
+        let until = now + (linger.commit_time * LINGER_COMMIT_TIMES).min(MAX_LINGER);
 
         let (stage, announcement) = match commits.stage {
             Stage::Idle if is_prompt && commits.expects_more() => {
                 (Stage::Lingering(until), Announcement::Linger(until))
             }
             Stage::Idle => (Stage::Ready, Announcement::Ready),
-            Stage::Lingering(_) if !commits.expects_more() => (Stage::Ready, Announcement::Gathered),
-            Stage::Lingering(_) | Stage::Ready | Stage::Syncing => return None,
+            Stage::Lingering(_) if !commits.expects_more() => (Stage::Gathered, Announcement::Gathered),
+            Stage::Lingering(_) | Stage::Gathered | Stage::Ready | Stage::Syncing => return None,
         };
         commits.stage = stage;
         Some(announcement)
@@ -219,16 +223,12 @@ impl GroupCommit {
     pub fn sync_begins(&mut self, now: Instant) {
         let Some(commits) = &mut self.commits else { return };
 
-        // Lingering was a waste if many of the appends did not come.
-        let has_timed_out = matches!(commits.stage, Stage::Lingering(until) if now >= until);
-        let is_wasted = has_timed_out && commits.missing_appends() > commits.linger.expected / 4;
-        commits.stage = Stage::Syncing;
-
+        let stage = std::mem::replace(&mut commits.stage, Stage::Syncing);
         let Some(waiting) = commits.waiting.take() else { return };
         commits.syncing = Some(commits.syncing.map_or(waiting, |earlier| earlier.followed_by(waiting)));
 
         let linger = &mut commits.linger;
-        linger.backoff_syncs = if is_wasted { LINGER_BACKOFF_SYNCS } else { linger.backoff_syncs.saturating_sub(1) };
+        linger.update_backoff(stage, now);
         linger.expected = std::mem::take(&mut linger.peak);
         if waiting.appends > 0 {
             linger.committing.get_or_insert((waiting.end, now));
@@ -240,7 +240,6 @@ impl GroupCommit {
     pub fn sync_succeeded(&mut self, now: Instant) -> Option<Covered> {
         let commits = self.commits.as_mut()?;
         commits.stage = Stage::Idle;
-        commits.linger.expected = commits.linger.expected.max(commits.linger.peak);
         commits.linger.last_progress = Some(now);
 
         commits.syncing.take().map(|range| Covered { up_to: range.end, bytes: range.bytes })
@@ -289,12 +288,34 @@ impl Commits {
     }
 
     fn expects_more(&self) -> bool {
-        self.linger.backoff_syncs == 0 && self.missing_appends() > 0
+        self.linger.skipped_syncs == 0 && self.missing_appends() > 0
     }
 
     /// Returns the number of expected appends that have not arrived yet.
     fn missing_appends(&self) -> u32 {
         self.waiting.map_or(0, |range| self.linger.expected.saturating_sub(range.appends))
+    }
+}
+
+impl Linger {
+    /// Evaluates the wait before a sync that begins in this stage.
+    fn update_backoff(&mut self, stage: Stage, now: Instant) {
+        let is_wasted = match stage {
+            Stage::Lingering(until) if now >= until => true,
+            // The producers have sent more without an acknowledgement, so they were not waiting for one.
+            Stage::Gathered => self.peak > self.expected + self.expected / 4,
+            _ => {
+                self.skipped_syncs = self.skipped_syncs.saturating_sub(1);
+                return;
+            }
+        };
+
+        if is_wasted {
+            self.backoff = self.backoff.saturating_mul(4).max(1);
+            self.skipped_syncs = self.backoff;
+        } else {
+            self.backoff /= 2;
+        }
     }
 }
 
@@ -505,8 +526,8 @@ mod tests {
     #[test]
     fn sync_and_followers_wait_for_acknowledged_producers() {
         let now = now() + 10 * MS;
-        let mut producers = Producers::after_commit(now, 10 * MS);
-        assert_eq!(producers.send(1, now), Some(Announcement::Linger(now + 10 * MS)));
+        let mut producers = Producers::after_commit(now, 2 * MS);
+        assert_eq!(producers.send(1, now), Some(Announcement::Linger(now + 8 * MS)));
         assert_eq!(producers.send(2, now), None);
         assert!(producers.commits.hold_back_followers() && !producers.commits.release_followers());
 
@@ -524,29 +545,70 @@ mod tests {
         producers.sync(now);
 
         producers.commit(1, now + 5 * MS);
-        assert_eq!(producers.send(1, now + 5 * MS), Some(Announcement::Linger(now + 10 * MS)));
+        assert_eq!(producers.send(1, now + 5 * MS), Some(Announcement::Linger(now + 25 * MS)));
         producers.commit(4, now + 6 * MS);
         assert_eq!(producers.send(4, now + 6 * MS), Some(Announcement::Gathered));
     }
 
     #[test]
-    fn lingering_is_bounded_and_backs_off() {
+    fn one_late_producer_ends_the_lingering_only_briefly() {
         let now = now() + 10 * MS;
-        let mut producers = Producers::after_commit(now, 10 * MS);
+        let mut producers = Producers::after_commit(now, MS);
         producers.send(1, now);
-        let late = now + 10 * MS;
+        let late = now + 4 * MS;
         producers.commits.sync_begins(late);
         assert!(producers.commits.release_followers(), "the followers get what has arrived");
         producers.commits.sync_succeeded(late);
-        producers.commit(1, late);
 
-        for _ in 0..LINGER_BACKOFF_SYNCS {
-            assert_eq!(producers.send(1, late), Some(Announcement::Ready));
-            producers.send(3, late);
-            producers.sync(late);
-            producers.commit(4, late);
+        assert_eq!(producers.send(1, late), Some(Announcement::Ready));
+        producers.send(2, late);
+        producers.sync(late);
+        producers.commit(4, late + MS);
+        assert!(matches!(producers.send(1, late + MS), Some(Announcement::Linger(_))));
+    }
+
+    /// Each sync takes 100 ticks, and the appends arrive at random, whether or not the earlier ones are acknowledged.
+    #[test]
+    fn producers_that_do_not_wait_for_acknowledgements_are_rarely_delayed() {
+        let start = now();
+        for mean_gap in [10, 50, 100, 250, 1000] {
+            let mut producers = Producers::default();
+            let mut random = 1_u64;
+            let mut sync_at = None;
+            let mut syncing = None;
+            let mut syncs = 0;
+            let mut lingers = 0;
+
+            for tick in 0..500_000 {
+                let now = start + Duration::from_micros(10 * tick);
+                let mut announcement = None;
+                if let Some((_, appends)) = syncing.take_if(|(end, _)| *end == tick) {
+                    producers.commits.sync_succeeded(now);
+                    producers.commit(appends, now);
+                    announcement = producers.commits.announce(now);
+                }
+
+                random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+                if (random >> 33).is_multiple_of(mean_gap) {
+                    announcement = producers.send(1, now).or(announcement);
+                }
+
+                match announcement {
+                    Some(Announcement::Linger(until)) => {
+                        lingers += 1;
+                        sync_at = Some(until);
+                    }
+                    Some(Announcement::Ready | Announcement::Gathered) => sync_at = Some(now),
+                    None => {}
+                }
+                if sync_at.take_if(|at| *at <= now).is_some() {
+                    producers.commits.sync_begins(now);
+                    syncing = Some((tick + 100, producers.unacknowledged));
+                    syncs += 1;
+                }
+            }
+            assert!(lingers * 10 < syncs, "{lingers} of {syncs} syncs lingered with a mean gap of {mean_gap}");
         }
-        assert!(matches!(producers.send(1, late), Some(Announcement::Linger(_))), "lingering is retried periodically");
     }
 
     #[test]
