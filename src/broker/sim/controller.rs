@@ -18,7 +18,7 @@ use super::time::{BROKER_SESSION_MS, FETCH_WAIT, Micros};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_state::controller::{
     BrokerSessions, Context, Decision, Defaults, Refusal, UncleanRecoveryManager, alter_partition,
-    assign_replicas_to_dirs, broker_heartbeat, create_topics, fence_broker, offsets_taken, register_broker,
+    assign_replicas_to_dirs, broker_heartbeat, create_topics, fence_expired_broker, offsets_taken, register_broker,
 };
 use logbus_state::metadata::{
     ConfigKind, LogPosition, MetadataChanges, MetadataImage, MetadataLoader, SUPPORTED_FEATURES, bootstrap_records,
@@ -396,12 +396,13 @@ impl Controller {
 
     fn fence_expired_brokers(&mut self, ctx: &mut Ctx<'_>) {
         let Some(active) = &self.active else { return };
-        for id in active.sessions.expired(ctx.wall) {
+        let expired = active.sessions.expired(ctx.wall);
+        for &id in &expired {
             let Some(active) = &mut self.active else { return };
             active.sessions.remove(id);
             let rules = rules::Rules { min_insync: self.topic.min_insync };
             let context = Context { image: &active.tip, rules: &rules, defaults: DEFAULTS };
-            let records = fence_broker(&context, id).records;
+            let records = fence_expired_broker(&context, id, &expired).records;
             self.propose(records, ctx);
         }
     }

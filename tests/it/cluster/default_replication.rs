@@ -83,6 +83,15 @@ fn the_default_minimum_follows_the_replication_factor() {
 }
 
 #[test]
+fn the_export_of_a_small_cluster_does_not_lower_the_minimum_of_a_larger_one() {
+    let cluster = LocalCluster::start(1, &[]);
+    cluster.tool("topics create t");
+
+    let exported = cluster.tool("export").out;
+    assert!(exported.contains("topics:") && !exported.contains(MIN_ISR), "{exported}");
+}
+
+#[test]
 fn a_stopped_broker_gets_a_replica_and_a_single_in_sync_replica_rejects_writes() {
     let mut cluster = NodeCluster::with_dedicated_controllers(1, &["", "", ""]);
     let client = cluster.client(1);

@@ -235,7 +235,7 @@ fn place(ctx: &Context<'_>, topic: &CreatableTopic, seed: u64) -> Result<Vec<Par
     };
 
     let mut placer = placer(ctx.image, seed);
-    if chosen.is_none() && placer.broker_count() < factor as usize {
+    if placer.broker_count() < factor as usize {
         placer = placer_with_stopped_brokers(ctx.image, seed);
     }
 

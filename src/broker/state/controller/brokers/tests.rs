@@ -230,6 +230,21 @@ fn a_silent_leader_loses_its_role_with_a_restarted_follower_only_if_the_whole_is
 }
 
 #[test]
+fn of_two_brokers_that_never_return_after_a_crash_neither_becomes_the_leader() {
+    let (mut cluster, replicas) = after_a_controller_failover();
+    restart(&mut cluster, replicas[1]);
+    let leader_epoch = cluster.image.partition("orders", 0).unwrap().leader_epoch;
+
+    let expired = [replicas[0], replicas[2]].map(BrokerId);
+    for id in expired {
+        let records = fence_expired_broker(&cluster.ctx(), id, &expired).records;
+        cluster.apply(&records);
+        assert_eq!(leader(&cluster), -1);
+    }
+    assert_eq!(cluster.image.partition("orders", 0).unwrap().leader_epoch, leader_epoch);
+}
+
+#[test]
 fn an_in_sync_replica_that_survived_the_controller_leads_from_its_first_heartbeat() {
     for allows_unclean in ["false", "true"] {
         let (mut cluster, replicas) = after_a_controller_failover();

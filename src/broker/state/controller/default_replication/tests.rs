@@ -90,6 +90,8 @@ fn a_broker_that_crashed_or_was_stopped_still_gets_a_replica() {
         fence(&mut cluster, BrokerId(3));
 
         assert_eq!(create_default(&mut cluster), (3, 2, 2));
+        cluster.create("copied", 1, 3);
+        assert_eq!(cluster.image.partition("copied", 0).unwrap().replicas.len(), 3);
     }
 }
 
