@@ -347,6 +347,18 @@ impl Replicas {
         self.waiting.lock().insert(name);
     }
 
+    /// Returns the log directories with a log from before a crash whose replica has stayed offline since.
+    pub(crate) fn dirs_with_unrecovered_logs(&self) -> Vec<Arc<Path>> {
+        let waiting = self.waiting.lock().clone();
+        let has_log = |dir: &&LogDir| waiting.iter().any(|name| dir.partition_path(name).is_dir());
+        self.dirs
+            .iter()
+            .filter(|dir| !dir.is_offline() && !dir.was_clean())
+            .filter(has_log)
+            .map(LogDir::shared_path)
+            .collect()
+    }
+
     /// Returns whether the log is in a failed directory, and the controller has assigned an online one or left the
     /// choice to this broker.
     fn can_leave_failed_dir(&self, partition: &Partition, assigned: Option<Uuid>) -> bool {

@@ -228,7 +228,7 @@ impl LogDir {
     }
 
     /// Returns whether the last shutdown was clean.
-    const fn was_clean(&self) -> bool {
+    pub(in crate::runtime) const fn was_clean(&self) -> bool {
         self.clean_epoch.is_some()
     }
 

@@ -82,6 +82,7 @@ pub(in crate::runtime) fn close_logs(mover: &Mover, epoch: i64) {
     }
     close_future_logs(mover, now);
     unclean.extend(replicas.close_stray_logs());
+    unclean.extend(replicas.dirs_with_unrecovered_logs());
     write_checkpoints(replicas, CheckpointFile::RecoveryPoints);
     write_checkpoints(replicas, CheckpointFile::Written);
     write_checkpoints(replicas, CheckpointFile::HighWatermarks);

@@ -195,6 +195,8 @@ impl Mover {
         let spec = self.replicas.dirs().at(future.log_dir()).map(|dir| dir.checkpointed(partition.name()).0);
         // The current log has whatever a future log has lost, and a copy has no gaps between its segments.
         let spec = RecoverySpec { high_watermark: Offset::ZERO, only_torn: false, ..spec.unwrap_or_default() };
+        // A run in which the replica was offline shuts down cleanly without recovering or syncing its future log.
+        let spec = RecoverySpec { clean_shutdown: false, ..spec };
         let topic = TopicTraits { is_replica: false, is_tiered: false, compacted_to: Some(Offset::ZERO) };
         let (mut log, report) = Log::open_of_topic(future.path(), config, spec, topic, now)?;
         self.replicas.lower_checkpoints(future.log_dir(), partition.name(), &mut log);

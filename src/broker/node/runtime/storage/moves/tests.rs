@@ -232,6 +232,24 @@ fn resumes_a_move_after_a_restart() {
 }
 
 #[test]
+fn a_clean_shutdown_of_its_directory_does_not_make_a_future_log_count_as_synced() {
+    let fixture = Fixture::new();
+    append(&fixture.place(Some(FIRST)), 0..300);
+    assert_eq!(fixture.request_move(SECOND), ErrorCode::None);
+    fixture.step(2);
+    logbus_log::files::write_clean_shutdown(&fixture.root.path().join("b"), 1).unwrap();
+
+    let fixture = fixture.restart();
+    fixture.place(Some(FIRST));
+    fixture.step(1);
+    let future = fixture.mover.replicas.futures().of((TOPIC, 0)).unwrap();
+    let work = future.work.lock();
+    let copy = work.log.as_ref().unwrap();
+    assert!(copy.end_offset() > Offset(0));
+    assert_eq!(copy.recovery_point(), Offset(0));
+}
+
+#[test]
 fn recovers_from_a_kill_between_the_two_renames() {
     let fixture = Fixture::new();
     append(&fixture.place(Some(FIRST)), 0..100);
