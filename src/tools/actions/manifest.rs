@@ -14,12 +14,31 @@ use crate::{Action, ActionError, BoxedAction, Context, Purpose, Report, Resource
 use logbus_client::{Cluster, Topics};
 use logbus_model::{SuggestedCommand, Warning, plural};
 use logbus_ops::acls::Filter;
-use logbus_ops::cluster::Side;
+use logbus_ops::cluster::{Side, listed_brokers};
 use logbus_ops::configs::impact::Impact;
 use logbus_ops::manifest::{self, Change, Declared, Kind, Kinds, Step as Request};
 use logbus_ops::scram;
 use logbus_registry::RegistryClient;
 use logbus_registry::manifest::{self as subjects, Wanted};
+
+const MIN_ISR: &str = "min.insync.replicas";
+
+/// Reads a cluster's state, without the `min.insync.replicas=1` that the controller of a small cluster stores by itself.
+/// In a manifest for three brokers, that value would replace the default of 2.
+///
+/// # Errors
+/// As [`manifest::read`].
+pub async fn read_chosen(cluster: &Cluster, kinds: Kinds) -> logbus_ops::Result<manifest::Read> {
+    let mut read = manifest::read(cluster, kinds).await?;
+
+    if let Some(configs) = &mut read.now.configs
+        && configs.all_brokers.get(MIN_ISR).is_some_and(|value| value.0 == "1")
+        && listed_brokers(cluster).await?.nodes.len() < 3
+    {
+        configs.all_brokers.remove(MIN_ISR);
+    }
+    Ok(read)
+}
 
 /// Makes the cluster and its Schema Registry match a manifest.
 pub struct ApplyManifest {
@@ -95,7 +114,13 @@ impl Action for ApplyManifest {
         let mut differences = Differences::default();
         if self.concerns_cluster() {
             check_cluster_id(&context.cluster, &self.declared).await?;
-            let read = Box::pin(manifest::read(&context.cluster, Kinds::of(&self.declared))).await?;
+            let kinds = Kinds::of(&self.declared);
+            let read = match &self.declared.configs {
+                Some(configs) if configs.all_brokers.contains_key(MIN_ISR) => {
+                    Box::pin(manifest::read(&context.cluster, kinds)).await?
+                }
+                _ => Box::pin(read_chosen(&context.cluster, kinds)).await?,
+            };
             let compared = manifest::compare(&self.declared, &read, self.prune);
             if self.prune && !self.force {
                 boundary::check_leavers(&context.cluster, &self.declared, &compared).await?;

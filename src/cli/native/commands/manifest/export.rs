@@ -9,12 +9,11 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, escape_controls, print_out};
 use crate::reporter::Reporter;
 use crate::yaml;
-use logbus_client::Cluster;
+use logbus_actions::manifest::read_chosen;
 use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
 use logbus_model::SuggestedCommand;
-use logbus_ops::cluster::listed_brokers;
 use logbus_ops::configs::Resource;
-use logbus_ops::manifest::{self, Kinds};
+use logbus_ops::manifest::Kinds;
 
 /// Export the cluster's state as a manifest for `plan` and `apply`
 #[derive(Debug, clap::Args)]
@@ -80,7 +79,7 @@ impl Args {
             named: self.topics.iter().map(|name| Resource::topic(name)).collect(),
         };
         let mut shortfalls = Vec::new();
-        let mut read = self.connect.run(async |cluster| read_for_export(&cluster, kinds).await)?;
+        let mut read = self.connect.run(async |cluster| read_chosen(&cluster, kinds).await)?;
         if !self.topics.is_empty() {
             read.unread.retain(|(_, name), _| self.topics.contains(name));
         }
@@ -121,19 +120,4 @@ impl Args {
         reporter.add_all("the manifest is incomplete", &shortfalls);
         reporter.finish()
     }
-}
-
-/// Reads the cluster's state, without the `min.insync.replicas=1` that the controller of a small cluster stores by itself.
-/// On three brokers, that value would replace the default of 2.
-async fn read_for_export(cluster: &Cluster, kinds: Kinds) -> logbus_ops::Result<manifest::Read> {
-    const MIN_ISR: &str = "min.insync.replicas";
-    let mut read = manifest::read(cluster, kinds).await?;
-
-    if let Some(configs) = &mut read.now.configs
-        && configs.all_brokers.get(MIN_ISR).is_some_and(|value| value.0 == "1")
-        && listed_brokers(cluster).await?.nodes.len() < 3
-    {
-        configs.all_brokers.remove(MIN_ISR);
-    }
-    Ok(read)
 }
