@@ -18,7 +18,7 @@ use super::time::{BROKER_SESSION_MS, FETCH_WAIT, Micros};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_state::controller::{
     BrokerSessions, Context, Decision, Defaults, Refusal, UncleanRecoveryManager, alter_partition,
-    assign_replicas_to_dirs, broker_heartbeat, create_topics, fence_expired_broker, offsets_taken, register_broker,
+    assign_replicas_to_dirs, broker_heartbeat, create_topics, fence_silent_broker, offsets_taken, register_broker,
 };
 use logbus_state::metadata::{
     ConfigKind, LogPosition, MetadataChanges, MetadataImage, MetadataLoader, SUPPORTED_FEATURES, bootstrap_records,
@@ -193,7 +193,7 @@ impl Controller {
         let now = ctx.now;
         let leads = self.raft.is_active();
         self.serve_observers(|until| !leads || until <= now, ctx);
-        self.fence_expired_brokers(ctx);
+        self.fence_silent_brokers(ctx);
         self.create_topic(ctx);
         self.process_quorum_state(ctx);
     }
@@ -394,15 +394,14 @@ impl Controller {
         self.propose(records, ctx);
     }
 
-    fn fence_expired_brokers(&mut self, ctx: &mut Ctx<'_>) {
+    fn fence_silent_brokers(&mut self, ctx: &mut Ctx<'_>) {
         let Some(active) = &self.active else { return };
-        let expired = active.sessions.expired(ctx.wall);
-        for &id in &expired {
+        for id in active.sessions.expired(ctx.wall) {
             let Some(active) = &mut self.active else { return };
             active.sessions.remove(id);
             let rules = rules::Rules { min_insync: self.topic.min_insync };
             let context = Context { image: &active.tip, rules: &rules, defaults: DEFAULTS };
-            let records = fence_expired_broker(&context, id, &expired).records;
+            let records = fence_silent_broker(&context, id, &active.sessions.silent(ctx.wall)).records;
             self.propose(records, ctx);
         }
     }

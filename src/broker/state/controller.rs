@@ -34,7 +34,7 @@ pub use absence::{Absence, Moment, Notice, Span};
 pub use acls::{create_acls, delete_acls};
 pub use alter_partition::alter_partition;
 pub use brokers::{
-    HeartbeatReply, broker_heartbeat, fence_broker, fence_expired_broker, register_broker, register_controller,
+    HeartbeatReply, broker_heartbeat, fence_broker, fence_silent_broker, register_broker, register_controller,
     unregister_broker, unregister_controller,
 };
 pub use client_quotas::alter_client_quotas;

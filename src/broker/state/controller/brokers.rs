@@ -240,15 +240,15 @@ fn next_state(
 
 /// Fences a broker whose session has expired.
 pub fn fence_broker(ctx: &Context<'_>, id: BrokerId) -> Decision<()> {
-    fence_expired_broker(ctx, id, &[])
+    fence_silent_broker(ctx, id, &[])
 }
 
-/// Like [`fence_broker`], for one of the brokers whose sessions have `expired`. None of them becomes a leader.
-pub fn fence_expired_broker(ctx: &Context<'_>, id: BrokerId, expired: &[BrokerId]) -> Decision<()> {
+/// Like [`fence_broker`], but makes none of the other `silent` brokers a leader ([`BrokerSessions::silent`]).
+pub fn fence_silent_broker(ctx: &Context<'_>, id: BrokerId, silent: &[BrokerId]) -> Decision<()> {
     let Some(broker) = ctx.image.broker(id).filter(|broker| !broker.fenced) else {
         return Decision::only(());
     };
-    let mut records = handover(ctx, id, Departure::Expired(expired));
+    let mut records = handover(ctx, id, Departure::Silent(silent));
     records.push(registration_change(broker, Some(true), false));
     Decision { records, answer: () }
 }

@@ -15,8 +15,8 @@ use logbus_wire::records::metadata::MetadataRecord;
 pub(super) enum Departure<'a> {
     /// The broker is fenced or unregistered.
     Fenced,
-    /// The broker's session has expired, together with those of these brokers. They are fenced next.
-    Expired(&'a [BrokerId]),
+    /// The broker is fenced because it is silent, as these brokers are.
+    Silent(&'a [BrokerId]),
     /// The broker requested a controlled shutdown.
     ControlledShutdown,
     /// A new incarnation of the broker registered.
@@ -34,7 +34,7 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure<'_>
     let is_awaited = |partition: &PartitionImage, other: BrokerId| match departure {
         Departure::Replaced { sessions, .. } => is_awaited(ctx, sessions, partition, other),
         // Such a leader would commit nothing, but the replicas that had left the ISR could no longer prove that.
-        Departure::Expired(expired) => other != partition.leader && expired.contains(&other),
+        Departure::Silent(silent) => other != partition.leader && silent.contains(&other),
         Departure::Fenced | Departure::ControlledShutdown => false,
     };
     let acceptable = |partition: &PartitionImage, other: BrokerId| {

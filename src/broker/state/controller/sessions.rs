@@ -97,6 +97,14 @@ impl BrokerSessions {
         late.map(|(id, _)| *id).collect()
     }
 
+    /// Returns the unfenced brokers that are probably dead: their sessions have expired, or they are late for their first
+    /// contact with this controller.
+    pub fn silent(&self, now: TimestampMs) -> Vec<BrokerId> {
+        let timeout_ms = |session: &Session| if session.contacted { self.timeout_ms } else { self.timeout_ms / 3 };
+        let silent = self.sessions.iter().filter(|(_, s)| !s.fenced && now - s.last_contact >= timeout_ms(s));
+        silent.map(|(id, _)| *id).collect()
+    }
+
     /// Returns the unfenced brokers that have been silent for a third of the session timeout, which is 1.5 heartbeat
     /// intervals with Kafka's defaults. Each broker is returned once until its next heartbeat.
     pub fn take_late(&mut self, now: TimestampMs) -> Vec<BrokerId> {

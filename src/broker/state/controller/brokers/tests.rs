@@ -235,9 +235,13 @@ fn of_two_brokers_that_never_return_after_a_crash_neither_becomes_the_leader() {
     restart(&mut cluster, replicas[1]);
     let leader_epoch = cluster.image.partition("orders", 0).unwrap().leader_epoch;
 
-    let expired = [replicas[0], replicas[2]].map(BrokerId);
-    for id in expired {
-        let records = fence_expired_broker(&cluster.ctx(), id, &expired).records;
+    // A probe finds their ports closed before their sessions expire.
+    assert_eq!(cluster.sessions.silent(TimestampMs(1)), []);
+    let silent = cluster.sessions.silent(cluster.sessions.next_deadline().unwrap());
+    assert_eq!(silent.len(), 2);
+
+    for &id in &silent {
+        let records = fence_silent_broker(&cluster.ctx(), id, &silent).records;
         cluster.apply(&records);
         assert_eq!(leader(&cluster), -1);
     }

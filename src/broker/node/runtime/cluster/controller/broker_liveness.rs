@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::{Controller, EventLoop, Job};
 use crate::runtime::cluster::peers::connector::DEFAULT_SETUP_TIMEOUT;
 use logbus_model::{BrokerId, TimestampMs};
-use logbus_state::controller::fence_expired_broker;
+use logbus_state::controller::fence_silent_broker;
 
 /// Delay before each probe of a broker's ports. An exiting process closes its ports one at a time.
 const PROBE_DELAYS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(50), Duration::from_millis(250)];
@@ -58,9 +58,9 @@ impl EventLoop {
         let now = TimestampMs::steady();
         let expired = active.sessions.expired(now);
         let late = active.sessions.take_late(now);
-        for &id in &expired {
+        for id in expired {
             tracing::warn!(broker = id.get(), "broker fenced: its session expired without a heartbeat");
-            self.fence(id, &expired);
+            self.fence(id);
         }
         for id in late {
             self.probe_broker(id);
@@ -86,7 +86,7 @@ impl EventLoop {
                         broker = id.get(),
                         "broker fenced: its ports refuse connections, so its process has exited"
                     );
-                    event_loop.fence(id, &[]);
+                    event_loop.fence(id);
                 }
             });
             if let Some(jobs) = jobs.upgrade() {
@@ -96,11 +96,10 @@ impl EventLoop {
     }
 
     /// Fences a broker and removes its session, so that a new process can register immediately.
-    fn fence(&mut self, id: BrokerId, expired: &[BrokerId]) {
-        let expired = expired.to_vec();
+    fn fence(&mut self, id: BrokerId) {
         self.process_own(move |active| {
             active.sessions.remove(id);
-            fence_expired_broker(&active.ctx(), id, &expired)
+            fence_silent_broker(&active.ctx(), id, &active.sessions.silent(TimestampMs::steady()))
         });
     }
 }
