@@ -1,9 +1,9 @@
 //! The `logbus` binary. The `cli` crate selects the tool or command.
 
+use std::num::NonZeroUsize;
+
 fn main() -> std::process::ExitCode {
-    if logbus_platform::process::HAS_MALLOC_ARENAS {
-        use_one_arena_for_admin();
-    }
+    logbus_platform::malloc::limit_arenas(malloc_arenas());
     use_javas_krb5_conf();
     logbus_cli::main(std::env::args_os())
 }
@@ -17,23 +17,9 @@ fn use_javas_krb5_conf() {
     }
 }
 
-/// Restarts `logbus admin` with a single malloc arena, which glibc configures only from the environment or through
-/// unsafe code. Each poll replaces the data of the last one on another thread, so every arena would grow to the peak.
-fn use_one_arena_for_admin() {
-    use std::os::unix::process::CommandExt as _;
-
-    const ARENAS: &str = "MALLOC_ARENA_MAX";
-    const RESTARTED: &str = "LOGBUS_RESTARTED";
-    let args: Vec<_> = std::env::args_os().collect();
-    if let [name, command, ..] = &*args
-        && command == "admin"
-        && std::env::var_os(ARENAS).is_none()
-        // glibc removes that variable from a program with file capabilities, which would then restart forever.
-        && std::env::var_os(RESTARTED).is_none()
-        && let Ok(program) = logbus_platform::process::executable()
-    {
-        // If this fails, the daemon only uses more memory.
-        let _ =
-            std::process::Command::new(program).arg0(name).args(&args[1..]).env(ARENAS, "1").env(RESTARTED, "1").exec();
-    }
+/// Returns the number of malloc arenas: one per core, so that the threads that run at the same time rarely share one.
+fn malloc_arenas() -> NonZeroUsize {
+    // Each poll of the daemon replaces the data of the last one on another thread, so every arena would grow to the peak.
+    let is_admin = std::env::args_os().nth(1).is_some_and(|command| command == "admin");
+    if is_admin { NonZeroUsize::MIN } else { std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN) }
 }

@@ -8,6 +8,7 @@
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod linux;
+pub mod malloc;
 pub mod permissions;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
 mod portable;

@@ -14,9 +14,6 @@ use super::stat::Stat;
 use super::system::read;
 use crate::{DiskBytes, ProcessState, Program, Usage, procfs};
 
-/// Whether `MALLOC_ARENA_MAX` configures the allocator.
-pub const HAS_MALLOC_ARENAS: bool = cfg!(target_env = "gnu");
-
 /// Whether the writer of a pipe can still count the unread bytes after the reader has exited.
 pub const COUNTS_BYTES_OF_CLOSED_PIPE: bool = true;
 

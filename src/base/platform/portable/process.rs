@@ -11,9 +11,6 @@ use sysinfo::{Pid, Process, ProcessRefreshKind, ProcessStatus, ProcessesToUpdate
 
 use crate::{DiskBytes, ProcessState, Program, Usage};
 
-/// Whether `MALLOC_ARENA_MAX` configures the allocator. That depends on the C library alone.
-pub const HAS_MALLOC_ARENAS: bool = cfg!(target_env = "gnu");
-
 /// macOS reports an empty pipe after the reader has exited, whatever was in it.
 pub const COUNTS_BYTES_OF_CLOSED_PIPE: bool = cfg!(target_os = "linux");
 
