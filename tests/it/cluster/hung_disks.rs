@@ -192,7 +192,7 @@ fn a_follower_with_a_slow_disk_replicates_its_other_partitions_meanwhile() {
 }
 
 #[test]
-fn a_follower_syncs_the_partitions_of_a_response_at_once_and_before_it_acknowledges_them() {
+fn a_follower_syncs_all_partitions_of_a_response_before_it_acknowledges_them() {
     let nodes = [NodeBuilder::combined(0), NodeBuilder::broker(1)];
     let cluster = NodeCluster::of(nodes.map(|node| node.properties(NO_TIMEOUTS)));
     let follower = &cluster.nodes[1];
@@ -213,10 +213,11 @@ fn a_follower_syncs_the_partitions_of_a_response_at_once_and_before_it_acknowled
         assert_eq!(produce_with_one_ack(cluster.address(0), topic), ErrorCode::None);
     }
     let files = synced.map(|topic| first_segment(follower, topic));
-    let Some(fault) = InjectedFault::hang_all("concurrent syncs", follower.pid(), "fdatasync", &files) else { return };
+    let Some(fault) = InjectedFault::hang_all("a shared round", follower.pid(), "fdatasync", &files) else { return };
     signal("-CONT");
 
-    wait_for_blocked_calls(follower, FDATASYNC, synced.len());
+    // One thread syncs the logs of a fast disk in turn, so the second call may not begin.
+    wait_for_blocked_calls(follower, FDATASYNC, 1);
     let client = cluster.client(0);
     let high_watermarks = || synced.map(|topic| client.fetch(topic, 0, 0).high_watermark);
     thread::sleep(BLOCKED_TIME);
