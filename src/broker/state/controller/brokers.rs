@@ -224,7 +224,7 @@ fn next_state(
                 fence(&mut response, &mut records, true);
             }
         }
-        (false, false, false) if sessions.is_unheard(id) && !in_shutdown => {
+        (false, false, false) if !sessions.is_live(id, now) && !in_shutdown => {
             records = elect_leaderless(ctx, sessions, id);
         }
         (false, false, false) => {}

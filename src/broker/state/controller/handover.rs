@@ -33,8 +33,13 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure<'_>
     let is_unclean = matches!(departure, Departure::Replaced { clean: false, .. });
     let is_awaited = |partition: &PartitionImage, other: BrokerId| match departure {
         Departure::Replaced { sessions, .. } => is_awaited(ctx, sessions, partition, other),
-        // Such a leader would commit nothing, but the replicas that had left the ISR could no longer prove that.
-        Departure::Silent(silent) => other != partition.leader && silent.contains(&other),
+        // Such a leader would commit nothing, but the replicas that had left the ISR could no longer prove that. So even
+        // the present leader loses its role, if no replica is left that responds.
+        Departure::Silent(silent) => {
+            let responds =
+                |replica: &BrokerId| *replica != id && ctx.image.is_active(*replica) && !silent.contains(replica);
+            silent.contains(&other) && (other != partition.leader || !partition.replicas.iter().any(responds))
+        }
         Departure::Fenced | Departure::ControlledShutdown => false,
     };
     let acceptable = |partition: &PartitionImage, other: BrokerId| {
@@ -73,7 +78,7 @@ fn is_awaited(ctx: &Context<'_>, sessions: &BrokerSessions, partition: &Partitio
     !keeps_leading && sessions.is_unheard(id) && is_acceptable_leader(ctx.image, partition, id)
 }
 
-/// Elects leaders for the leaderless partitions of broker `id`, after it is unfenced or first contacts this controller.
+/// Elects leaders for the leaderless partitions of broker `id`, after it is unfenced or ends a silence.
 pub(super) fn elect_leaderless(ctx: &Context<'_>, sessions: &BrokerSessions, id: BrokerId) -> Vec<MetadataRecord> {
     let acceptable = |partition: &PartitionImage, other: BrokerId| {
         (other == id && ctx.image.is_replica_online(partition, other))

@@ -12,13 +12,10 @@ use logbus_wire::messages::create_partitions::{
 };
 use logbus_wire::records::metadata::MetadataRecord;
 
-pub(super) fn placer(image: &MetadataImage, seed: u64) -> Placer {
-    placer_of(image.brokers().filter(|broker| !broker.in_controlled_shutdown), seed)
-}
-
-/// Like [`placer`], but uses stopped brokers as a last resort, so that a restart does not cost a new topic a replica.
-pub(super) fn placer_with_stopped_brokers(image: &MetadataImage, seed: u64) -> Placer {
-    placer_of(image.brokers(), seed)
+/// Returns a placer that uses stopped brokers as a last resort, so that a restart does not cost a new partition a replica.
+pub(super) fn placer(image: &MetadataImage, factor: usize, seed: u64) -> Placer {
+    let running = placer_of(image.brokers().filter(|broker| !broker.in_controlled_shutdown), seed);
+    if running.broker_count() >= factor { running } else { placer_of(image.brokers(), seed) }
 }
 
 fn placer_of<'a>(brokers: impl Iterator<Item = &'a Arc<BrokerRegistration>>, seed: u64) -> Placer {
@@ -189,7 +186,7 @@ fn add_partitions(
             assignment.push((replicas, isr));
         }
     } else {
-        let mut placer = placer(ctx.image, seed);
+        let mut placer = placer(ctx.image, factor, seed);
         for _ in 0..additional {
             let replicas = placer.place(factor as i16)?;
             let isr = active_replicas(ctx.image, &replicas);

@@ -6,9 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::configs::{ConfigEdit, ConfigOp, resource_records};
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
 use super::default_replication::{MIN_ISR, default_replication_factor, min_isr_for, topic_record};
-use super::partitions::{
-    active_replicas, new_partition, placer, placer_with_stopped_brokers, validate_manual_assignment,
-};
+use super::partitions::{active_replicas, new_partition, placer, validate_manual_assignment};
 use super::placement::topic_seeds;
 use crate::metadata::{ConfigResource, MetadataImage, Replicas};
 use logbus_model::{BrokerId, CollectRows as _, ErrorCode, TopicName, Uuid};
@@ -234,11 +232,7 @@ fn place(ctx: &Context<'_>, topic: &CreatableTopic, seed: u64) -> Result<Vec<Par
         Refusal::new(ErrorCode::InvalidReplicationFactor, text)
     };
 
-    let mut placer = placer(ctx.image, seed);
-    if placer.broker_count() < factor as usize {
-        placer = placer_with_stopped_brokers(ctx.image, seed);
-    }
-
+    let mut placer = placer(ctx.image, factor as usize, seed);
     (0..count)
         .map(|_| {
             let replicas = placer.place(factor).map_err(|refusal| unable(refusal.text()))?;

@@ -249,6 +249,41 @@ fn of_two_brokers_that_never_return_after_a_crash_neither_becomes_the_leader() {
 }
 
 #[test]
+fn the_first_fenced_follower_of_a_silent_cluster_ends_the_leadership() {
+    for has_survivor in [false, true] {
+        let (mut cluster, replicas) = after_a_controller_failover();
+        if has_survivor {
+            heartbeat(&mut cluster, replicas[2], false, 1).unwrap();
+        }
+
+        let silent = cluster.sessions.silent(cluster.sessions.next_deadline().unwrap());
+        let records = fence_silent_broker(&cluster.ctx(), BrokerId(replicas[1]), &silent).records;
+        cluster.apply(&records);
+        assert_eq!(leader(&cluster), if has_survivor { replicas[0] } else { -1 });
+
+        heartbeat(&mut cluster, replicas[0], false, 2).unwrap();
+        assert_eq!(leader(&cluster), replicas[0]);
+    }
+}
+
+#[test]
+fn a_leader_whose_session_expired_leads_again_if_its_heartbeat_precedes_its_fencing() {
+    let (mut cluster, replicas) = after_a_controller_failover();
+    for id in replicas {
+        heartbeat(&mut cluster, id, false, 1).unwrap();
+    }
+
+    let later = 60_000;
+    let silent = cluster.sessions.silent(TimestampMs(later));
+    let records = fence_silent_broker(&cluster.ctx(), BrokerId(replicas[1]), &silent).records;
+    cluster.apply(&records);
+    assert_eq!(leader(&cluster), -1);
+
+    heartbeat(&mut cluster, replicas[0], false, later).unwrap();
+    assert_eq!(leader(&cluster), replicas[0]);
+}
+
+#[test]
 fn an_in_sync_replica_that_survived_the_controller_leads_from_its_first_heartbeat() {
     for allows_unclean in ["false", "true"] {
         let (mut cluster, replicas) = after_a_controller_failover();

@@ -1,8 +1,11 @@
 use super::*;
 use crate::controller::edits::configured_min_isr;
 use crate::controller::testing::Cluster;
-use crate::controller::{AlterConfigs, ConfigEdit, ConfigOp, alter_configs, create_topics, fence_broker};
+use crate::controller::{
+    AlterConfigs, ConfigEdit, ConfigOp, alter_configs, create_partitions, create_topics, fence_broker,
+};
 use logbus_model::BrokerId;
+use logbus_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use logbus_wire::records::metadata::{BrokerRegistrationChangeRecord, PartitionChangeRecord};
 
@@ -91,7 +94,12 @@ fn a_broker_that_crashed_or_was_stopped_still_gets_a_replica() {
 
         assert_eq!(create_default(&mut cluster), (3, 2, 2));
         cluster.create("copied", 1, 3);
-        assert_eq!(cluster.image.partition("copied", 0).unwrap().replicas.len(), 3);
+        let topics = vec![CreatePartitionsTopic { name: "copied".to_owned(), count: 2, assignments: None }];
+        let request = CreatePartitionsRequest { topics, ..Default::default() };
+        cluster.apply(&create_partitions(&cluster.ctx(), &request, 7).records);
+        for index in 0..2 {
+            assert_eq!(cluster.image.partition("copied", index).unwrap().replicas.len(), 3);
+        }
     }
 }
 
