@@ -300,10 +300,11 @@ impl Broker {
 
     /// Every second broker ignores log directories here, as Kafka's leaders do, which tests the controller's own check.
     fn eligibility(&self, id: BrokerId, part: PartIndex) -> ReplicaEligibility {
+        let replica = ReplicaEligibility::of_replica(&self.image, id, Broker::key(part));
         if self.index.is_multiple_of(2) {
-            ReplicaEligibility::of_broker(&self.image, id)
+            ReplicaEligibility { demoted: replica.demoted, ..ReplicaEligibility::of_broker(&self.image, id) }
         } else {
-            ReplicaEligibility::of_replica(&self.image, id, Broker::key(part))
+            replica
         }
     }
 
@@ -364,6 +365,7 @@ impl Broker {
         self.assign_dirs(ctx);
         self.expire_delayed_fetches(ctx);
         self.shrink_isrs(ctx);
+        self.shrink_demoted(ctx);
         self.propose(ctx);
         for leader in 0..self.fetching.len() {
             self.fetch_from(leader, ctx);

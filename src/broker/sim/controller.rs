@@ -4,6 +4,7 @@
 //! records are committed.
 
 mod admin;
+mod demotion;
 mod injected;
 pub(crate) mod rules;
 
@@ -62,6 +63,7 @@ struct Active {
     tip: MetadataImage,
     sessions: BrokerSessions,
     recovery: UncleanRecoveryManager,
+    reviews: demotion::Reviews,
 }
 
 /// A response that waits for its records to be committed.
@@ -144,7 +146,7 @@ impl Controller {
                     Ok(decision)
                 });
             }
-            Message::Heartbeat { id, broker, epoch, offset, want_shut_down, offline_dir, logs } => {
+            Message::Heartbeat { id, broker, epoch, offset, want_shut_down, offline_dir, logs, delays } => {
                 let request = BrokerHeartbeatRequest {
                     broker_id: broker.get(),
                     broker_epoch: epoch,
@@ -161,6 +163,7 @@ impl Controller {
                     broker_heartbeat(&context, &mut active.sessions, &request, end, now)
                 });
                 self.run_unclean_recovery(ctx);
+                self.review_demotions(broker, epoch, delays.map(|report| *report), ctx);
             }
             Message::Alter { id, mut request } => {
                 let respond = |result: Result<_, ErrorCode>| Message::Altered { id, result: result.map(Box::new) };
@@ -294,7 +297,8 @@ impl Controller {
             sessions.expect(broker.id, broker.fenced, ctx.wall);
         }
         let is_new = tip.features().metadata_version() == 0;
-        self.active = Some(Active { term, tip, sessions, recovery: UncleanRecoveryManager::new(RECOVERY_TIMEOUT_MS) });
+        let recovery = UncleanRecoveryManager::new(RECOVERY_TIMEOUT_MS);
+        self.active = Some(Active { term, tip, sessions, recovery, reviews: demotion::Reviews::new() });
         if self.loader.in_transaction() {
             // The previous leader failed in the middle of a transaction, whose records must not take effect.
             let abort = MetadataRecord::AbortTransactionRecord(AbortTransactionRecord::default());

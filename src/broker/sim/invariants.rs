@@ -5,6 +5,7 @@
 
 mod agreement;
 mod convergence;
+mod demotions;
 mod dense;
 mod directories;
 mod durability;
@@ -21,6 +22,7 @@ mod watermark;
 
 pub use agreement::Agreement;
 pub(super) use convergence::{converges, heal_all_but_disks, recovers, unhealthy_reason};
+pub use demotions::Demotions;
 pub(crate) use dense::check_log;
 pub use durability::Durability;
 pub use electable::Electable;
@@ -77,6 +79,8 @@ pub struct Oracle {
     pub expired: Expired,
     /// Only a destroyed log counts as lost.
     pub losses: Losses,
+    /// Demotions stay within their limits.
+    pub demotions: Demotions,
     other: Violations,
 }
 
@@ -127,6 +131,7 @@ impl Oracle {
             &mut self.metadata.found,
             &mut self.restarts.found,
             &mut self.elections.found,
+            &mut self.demotions.found,
             &mut self.other,
         ];
         of_records.into_iter().filter(move |_| keeps_records).chain(others)

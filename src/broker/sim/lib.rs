@@ -22,6 +22,7 @@ pub mod check;
 mod client;
 mod context;
 mod controller;
+mod delays;
 pub mod history;
 mod invariants;
 mod log;

@@ -5,7 +5,7 @@ use logbus_state::controller::HeartbeatReply;
 use logbus_state::replication::Position;
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use logbus_wire::messages::assign_replicas_to_dirs::AssignReplicasToDirsRequest;
-use logbus_wire::messages::replica_log_info::ReplicaLogInfo;
+use logbus_wire::messages::replica_log_info::{DelayReport, ReplicaLogInfo};
 
 use super::broker::LeaderLog;
 use super::log::Batch;
@@ -163,6 +163,8 @@ pub enum Message {
         offline_dir: Option<Uuid>,
         /// The broker's logs of the partitions without a leader.
         logs: Vec<ReplicaLogInfo>,
+        /// The broker's delays, which the world adds when the heartbeat is sent.
+        delays: Option<Box<DelayReport>>,
     },
     /// Response to `Heartbeat`.
     HeartbeatResponse {

@@ -5,7 +5,7 @@ mod tiering;
 
 use super::bug::Bug;
 use super::controller::TOPIC;
-use super::invariants::converges;
+use super::invariants::{Demotions, converges};
 use super::message::broker_index;
 use super::nemesis::DiskFault;
 use super::operator::Operation;
@@ -60,14 +60,19 @@ fn seeds_pass_and_inject_every_kind_of_fault() {
 #[test]
 fn admin_operations_during_faults_lose_no_committed_record_and_keep_the_quorum() {
     let (mut operations, mut unclean_elections) = ([0; Operation::ALL.len()], 0);
+    let mut demotions = [0; 3];
     // Only odd seeds have an operator.
     for seed in (1..80).step_by(2) {
         let (_, mut world, nemesis) = simulate(Options::new(seed, 150));
         assert_eq!(world.oracle.take(), [], "logbus sim --seed {seed} --steps 150");
         operations.iter_mut().zip(nemesis.operator.counts).for_each(|(sum, count)| *sum += count);
         unclean_elections += world.oracle.elections.unclean;
+
+        let Demotions { demoted, shrunk, restored, .. } = world.oracle.demotions;
+        demotions.iter_mut().zip([demoted, shrunk, restored]).for_each(|(sum, count)| *sum += count);
     }
     assert!(operations.iter().all(|count| *count >= 10) && unclean_elections > 0, "{operations:?} {unclean_elections}");
+    assert!(demotions.iter().all(|count| *count >= 10), "demoted, shrunk and restored: {demotions:?}");
 }
 
 #[test]

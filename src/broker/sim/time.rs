@@ -39,6 +39,8 @@ pub(crate) const CLIENT_TICK: Micros = 25 * MS;
 pub(crate) const CHECKPOINT: Micros = 2 * SECOND;
 /// `log.dir.failure.timeout.ms`.
 pub(crate) const LOG_DIR_FAILURE_TIMEOUT: Micros = 4 * SECOND;
+/// How much faster time passes for demotions, whose thresholds and probations have no config.
+pub(crate) const DEMOTION_SPEEDUP: i64 = 20;
 /// Time in which a healthy partition must be served while a disk is offline. It includes the pauses, restarts and
 /// clock skew that earlier faults have left.
 pub(crate) const PROGRESS_TIMEOUT: Micros = 30 * SECOND;

@@ -377,8 +377,12 @@ impl World {
             self.network.reconnect(self.plan.topology.machine(from), self.plan.topology.machine(to));
         }
         let mut sent = std::mem::take(&mut self.sent);
-        for (from, to, message) in sent.drain(..) {
+        for (from, to, mut message) in sent.drain(..) {
             let machine = self.plan.topology.machine(from);
+            if let Message::Heartbeat { delays, .. } = &mut message {
+                *delays = Some(Box::new(super::delays::report(self, machine)));
+            }
+
             let target = self.plan.topology.machine(to);
             let class = message.class();
             let life = self.machines[target].generation;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::super::context::Ctx;
-use super::super::controller::topic_config;
+use super::super::controller::{TOPIC, topic_config};
 use super::super::message::{Addr, Message, PartIndex};
 use super::super::raft::Entry;
 use super::super::time::{BROKER_HEARTBEAT, LAG_MAX_MS, MS, REQUEST_TIMEOUT};
@@ -61,8 +61,16 @@ impl Broker {
             let offset = self.image.offset();
             let offline_dir = self.offline_dir().filter(|_| !ctx.bug.hides_disk_failures());
             let logs = self.log_infos();
-            let heartbeat =
-                Message::Heartbeat { id: request.id, broker, epoch, offset, want_shut_down, offline_dir, logs };
+            let heartbeat = Message::Heartbeat {
+                id: request.id,
+                broker,
+                epoch,
+                offset,
+                want_shut_down,
+                offline_dir,
+                logs,
+                delays: None,
+            };
             self.send_to_controller(heartbeat, ctx);
         }
     }
@@ -282,6 +290,23 @@ impl Broker {
         }
     }
 
+    /// Proposes removing demoted replicas from the ISRs.
+    pub(super) fn shrink_demoted(&mut self, ctx: &mut Ctx<'_>) {
+        if self.image.brokers().all(|broker| broker.demotion.is_none()) {
+            return;
+        }
+
+        for replica in &mut self.replicas {
+            let Some(state) = &mut replica.state else { continue };
+            let Some(partition) = self.image.partition(TOPIC, replica.part as i32) else { continue };
+            if let Some(proposal) = state.shrink_demoted(self.rules, |id| self.image.is_demoted(partition, id)) {
+                let min_isr = self.rules.min_insync.min(partition.replicas.len());
+                ctx.oracle.demotions.proposed(replica.part, proposal.isr.len(), min_isr);
+                self.alter.submit(Broker::key(replica.part), proposal);
+            }
+        }
+    }
+
     /// Sends the queued ISR proposals.
     pub(super) fn propose(&mut self, ctx: &mut Ctx<'_>) {
         if self.alter_request.is_some() || self.epoch < 0 {
@@ -339,7 +364,7 @@ impl Broker {
 
     /// Returns the leader and leader epoch of each partition, according to the metadata.
     pub(super) fn leaders(&self) -> Vec<(Option<usize>, LeaderEpoch)> {
-        let topic = self.image.topic(super::super::controller::TOPIC);
+        let topic = self.image.topic(TOPIC);
         let partitions = topic.into_iter().flat_map(|topic| topic.partitions.iter());
         partitions.map(|p| (super::super::message::broker_index(p.leader), p.leader_epoch)).collect()
     }

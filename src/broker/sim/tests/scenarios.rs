@@ -10,7 +10,7 @@ use super::super::message::{Addr, Message, broker_id, broker_index};
 use super::super::nemesis::outlived_producer_state;
 use super::super::plan::Plan;
 use super::super::rng::Rng;
-use super::super::time::{Micros, SECOND};
+use super::super::time::{MS, Micros, SECOND};
 use super::super::world::{StopKind, World};
 use logbus_log::producers::AppendDecision;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset};
@@ -61,8 +61,16 @@ fn partition_recovers_from_a_late_heartbeat_after_a_controlled_shutdown() {
     world.stop_machine(leader, StopKind::Killed, Micros::MAX);
     for want_shut_down in [true, true, false] {
         let offset = Offset(epoch);
-        let heartbeat =
-            Message::Heartbeat { id: 0, broker, epoch, offset, want_shut_down, offline_dir: None, logs: Vec::new() };
+        let heartbeat = Message::Heartbeat {
+            id: 0,
+            broker,
+            epoch,
+            offset,
+            want_shut_down,
+            offline_dir: None,
+            logs: Vec::new(),
+            delays: None,
+        };
         world.deliver(Addr::Broker(leader), controller, heartbeat);
     }
     for broker in [eligible, leader, other] {
@@ -87,6 +95,25 @@ fn a_replica_that_kept_its_records_leads_after_a_crash_of_all_brokers() {
     }
     assert_eq!(broker_index(partition(&world).leader), Some(intact));
     assert!(converges(&mut world), "{:?}", world.oracle.take());
+}
+
+#[test]
+fn a_leader_with_a_slow_disk_leaves_the_isr_and_returns_while_another_broker_is_down() {
+    let (mut world, [slow, ..]) = cluster();
+    world.machines[slow].slow_disk_until = Micros::MAX;
+    world.plan.disk = 2 * MS;
+    pass(&mut world, 3);
+    assert!(!partition(&world).isr.contains(&broker_id(slow)));
+
+    let leader = broker_index(partition(&world).leader).unwrap();
+    world.stop_machine(leader, StopKind::Killed, Micros::MAX);
+    pass(&mut world, 6);
+    assert!(partition(&world).isr.contains(&broker_id(slow)));
+    assert_ne!(partition(&world).leader, broker_id(slow));
+
+    world.start(leader);
+    assert!(converges(&mut world), "{:?}", world.oracle.take());
+    assert_eq!((world.oracle.demotions.demoted, world.oracle.demotions.restored), (1, 1));
 }
 
 /// Returns three combined nodes after some traffic.

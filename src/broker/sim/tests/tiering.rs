@@ -23,7 +23,12 @@ fn tiered_seeds() -> impl Iterator<Item = u64> {
 #[test]
 fn tiered_seeds_pass_and_use_the_bucket_under_every_fault() {
     let (mut faults, mut used) = ([0; TierFault::ALL.len()], [0; 5]);
-    for seed in tiered_seeds().take(12) {
+    for (index, seed) in tiered_seeds().take(100).enumerate() {
+        // Few seeds have an unclean election, and any change to the simulator picks other ones.
+        if index >= 12 && faults.iter().chain(&used).all(|count| *count > 0) {
+            break;
+        }
+
         let (_, mut world, nemesis) = simulate(Options::new(seed, 60));
         assert_eq!(world.oracle.take(), [], "logbus sim --seed {seed} --steps 60");
         let unclean = world.oracle.elections.unclean;
