@@ -3,6 +3,7 @@
     benches/run failover kafka NEW             # beside Apache Kafka, at round trips of 2 and 80 ms
     benches/run failover OLD NEW --rtt 0       # two logbus binaries, with no router between the nodes
     benches/run failover kafka NEW --faults busy-vanish slow-writes --runs 1    # about five minutes
+    benches/run failover kafka NEW --faults slow-syncs throttled packet-loss --runs 1    # about eight minutes
 
 `crash` and `vanish` take the active controller or another node from an idle cluster. In a crash it gets SIGKILL, so
 its peers get resets. If its host vanishes, they get nothing. The pause lasts until each of six partitions has
@@ -14,6 +15,11 @@ backoffs. These clusters mostly wait for timeouts, so those of different round t
 has a new cluster with no delay, whatever --rtt is. In `busy-vanish`, the host vanishes while 16 producers send 75 MB/s
 to 500 partitions, which needs 20 GB of disk space. In `slow-writes`, each write to the node's log directory takes
 500 ms, while one producer sends 10 records per second.
+
+`slow-syncs`, `throttled` and `packet-loss` hit such a node too: its syncs take 2 s, it is paused for 80% of the time, or
+its link loses 25% of the packets. librdkafka clients with default configs run meanwhile. An idempotent producer sends
+200 records per second, and 12 groups and 12 transactional producers each commit once a second. The figures cover the
+15 seconds before the fault, and the 15 seconds that begin ten seconds after it.
 
 Nothing else should run meanwhile.
 """
@@ -29,7 +35,7 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from benches.compare.scenarios import failover_under_load
+from benches.compare.scenarios import failover_sick_broker, failover_under_load
 from benches.compare.support import paired
 from benches.compare.support.progress import say
 from tests.harness import Release, wait_until
@@ -41,7 +47,7 @@ from tests.harness.jars import LATEST_RELEASE
 
 KAFKA = "kafka"
 IDLE_FAULTS = ("crash", "vanish")
-FAULTS = (*IDLE_FAULTS, *failover_under_load.TITLES)
+FAULTS = (*IDLE_FAULTS, *failover_under_load.TITLES, *failover_sick_broker.TITLES)
 CONTROLLER, OTHER = "active controller", "another node"
 MAX_PAUSE_SECONDS = 120
 HEARTBEAT_SECONDS = 2
@@ -134,20 +140,25 @@ def compare_idle(given: argparse.Namespace) -> None:
 
 
 def measure_under_load(fault: str, tools: str, side: str) -> paired.Readings:
-    readings = failover_under_load.measure(fault, None if side == KAFKA else side, tools)
+    measure = failover_sick_broker.measure if fault in failover_sick_broker.TITLES else failover_under_load.measure
+    readings = measure(fault, None if side == KAFKA else side, tools)
     say(f"{side}, {fault}: " + "; ".join(f"{figure}: {paired.rounded(value)}" for figure, value in readings.items()))
     return readings
+
+
+def measure_both(given: argparse.Namespace, fault: str) -> list[paired.Result]:
+    """Returns the results of the new side and of the old one."""
+    results = [paired.Result(), paired.Result()]
+    measure = functools.partial(measure_under_load, fault, given.new)
+    for turn in range(given.runs):
+        paired.take_turn(turn, [given.new, given.old], results, measure)
+    return results
 
 
 def compare_under_load(given: argparse.Namespace, faults: list[str]) -> None:
     rows = []
     for fault in faults:
-        new_result = paired.Result()
-        old_result = paired.Result()
-        measure = functools.partial(measure_under_load, fault, given.new)
-        for turn in range(given.runs):
-            paired.take_turn(turn, [given.new, given.old], [new_result, old_result], measure)
-
+        new_result, old_result = measure_both(given, fault)
         title = failover_under_load.TITLES[fault]
         for figure, new in new_result.figures.items():
             old = old_result.figures[figure]
@@ -155,6 +166,18 @@ def compare_under_load(given: argparse.Namespace, faults: list[str]) -> None:
 
     print(f"Under load: the median and the range, with --runs {given.runs}\n")
     print(f"| Fault | Metric | {column_names(given)} |\n|---|---|---:|---:|")
+    print(*rows, sep="\n", end="\n\n", flush=True)
+
+
+def compare_sick_broker(given: argparse.Namespace, faults: list[str]) -> None:
+    rows = []
+    for fault in faults:
+        for name, result in zip(column_names(given).split(" | "), measure_both(given, fault), strict=True):
+            cells = " | ".join(map(median_and_range, result.figures.values()))
+            rows.append(f"| {failover_sick_broker.TITLES[fault]} | {name} | {cells} |")
+
+    print(f"One sick broker, from ten seconds after the fault: the median and the range, with --runs {given.runs}\n")
+    print(f"| Fault | Broker | {' | '.join(result.figures)} |\n|---|---|{'---:|' * len(result.figures)}")
     print(*rows, sep="\n")
 
 
@@ -165,6 +188,8 @@ def main() -> int:
 
     if any(fault in IDLE_FAULTS for fault in given.faults):
         compare_idle(given)
-    if loaded_faults := [fault for fault in given.faults if fault not in IDLE_FAULTS]:
+    if loaded_faults := [fault for fault in given.faults if fault in failover_under_load.TITLES]:
         compare_under_load(given, loaded_faults)
+    if sick_faults := [fault for fault in given.faults if fault in failover_sick_broker.TITLES]:
+        compare_sick_broker(given, sick_faults)
     return 0

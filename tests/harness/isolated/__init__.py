@@ -16,9 +16,10 @@ To try things by hand: `scripts/python -m tests.harness.isolated --setting rtt=1
     network, link             the hosts, and cuts and bad cables between them
     router, firewall          the process that delays and drops packets
     heavy_writes              more waiting writes than a broker has memory for
-    slow_writes               a slow or stalled log directory
+    saturation                as many writes as a cluster can take
+    slow_writes               delays or stalls the writes or syncs of a running node to a directory
+    sickness                  a process that is mostly paused, and a link that loses packets
     blocked_connections       a period in which open connections work, but new ones fail
     dns, certificates         a name server, and TLS files for the nodes
     nodes, disks              the nodes of the chaos suite, whose disks can fail
-    slow_writes               delays or stalls the writes of a running node to a directory
 """

@@ -51,15 +51,13 @@ class HeavyWrites:
         self._writes: dict[int, list[futures.Future[Outcome]]] = {leader: [] for leader in partitions}
 
     def __enter__(self) -> Self:
-        batch = _large_batch()
         for leader, partition in self._partitions.items():
-            request = struct.pack(">hhii", -1, -1, 1000 * TIMEOUT_SECONDS, 1) + wire.string(self._topic)
-            request += struct.pack(">iii", 1, partition, len(batch)) + batch
+            request = produce_request(self._topic, partition, VALUE_BYTES)
 
             for _ in range(self._writes_per_leader):
                 connection = wire.connect(f"{address(leader)}:{KAFKA}", TIMEOUT_SECONDS)
                 self._connections.append(connection)
-                self._writes[leader].append(self._pool.submit(_produce, connection, request))
+                self._writes[leader].append(self._pool.submit(produce, connection, request))
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -86,7 +84,14 @@ class HeavyWrites:
         return all(waiting_bytes(leader) > self._budget_bytes for leader in self._partitions)
 
 
-def _produce(connection: socket.socket, request: bytes) -> Outcome:
+def produce_request(topic: str, partition: int, value_bytes: int) -> bytes:
+    """Returns the body of a request that writes one record with acks=all."""
+    batch = _batch(value_bytes)
+    head = struct.pack(">hhii", -1, -1, 1000 * TIMEOUT_SECONDS, 1) + wire.string(topic)
+    return head + struct.pack(">iii", 1, partition, len(batch)) + batch
+
+
+def produce(connection: socket.socket, request: bytes) -> Outcome:
     began = time.monotonic()
     try:
         response = wire.Response(wire.exchange(connection, wire.PRODUCE, 7, request))
@@ -107,9 +112,9 @@ def _varint(number: int) -> bytes:
     return encoded + bytes([rest])
 
 
-def _large_batch() -> bytes:
+def _batch(value_bytes: int) -> bytes:
     # The record has no attributes or deltas, a null key, and no headers.
-    record = bytes([0, 0, 0, 1]) + _varint(VALUE_BYTES) + bytes(VALUE_BYTES) + b"\0"
+    record = bytes([0, 0, 0, 1]) + _varint(value_bytes) + bytes(value_bytes) + b"\0"
     now = time.time_ns() // 10**6
     checked = struct.pack(">hiqqqhii", 0, 0, now, now, -1, -1, -1, 1) + _varint(len(record)) + record
     return struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked

@@ -13,7 +13,12 @@ SYNTAX = "`plain`, or a comma-separated list of rtt=MS, client-rtt=MS, sasl-ssl,
 HEAVY_WRITES = "heavy-writes"
 SLOW_DISK = "slow-disk"
 NO_NEW_CONNECTIONS = "no-new-connections"
-STRESSES = (HEAVY_WRITES, SLOW_DISK, NO_NEW_CONNECTIONS)
+SLOW_SYNCS = "slow-syncs"
+THROTTLED = "throttled"
+PACKET_LOSS = "packet-loss"
+BUSY = "busy"
+SICKNESSES = (SLOW_SYNCS, THROTTLED, PACKET_LOSS)
+STRESSES = (HEAVY_WRITES, SLOW_DISK, NO_NEW_CONNECTIONS, *SICKNESSES, BUSY)
 STRESS_SHARE = 0.25
 SYNTAX_WITH_STRESSES = f"{SYNTAX}. The list may also have these stresses: {', '.join(STRESSES)}"
 
@@ -51,6 +56,9 @@ class Setting:
 
     def extend_timeout(self, loopback_ms: int, default_ms: int) -> int:
         """Adds the time for a few connections to a timeout that a test has shortened, up to the config's default."""
+        # A shortened timeout would expire while all nodes are sick, and shrink the ISRs.
+        if any(stress in SICKNESSES for stress in self.stresses):
+            return default_ms
         return max(loopback_ms, min(default_ms, loopback_ms + 6 * self.connect_ms))
 
     def without_stresses(self) -> Setting:

@@ -1,6 +1,6 @@
-/* Delays each write of a running process to the files under some directories. slow_writes.py builds and runs it.
+/* Delays each write or each sync of a running process to the files under some directories. slow_writes.py builds and runs it.
  *
- *     slow-writes PID MILLISECONDS RECORD DIRECTORY...
+ *     slow-writes PID writes|syncs MILLISECONDS RECORD DIRECTORY...
  *
  * It traces every thread, and keeps a thread stopped at the start of such a write. A negative time stalls the write.
  * It prints a line once it is attached, and appends the path of each delayed write to the file RECORD. It exits when
@@ -28,6 +28,7 @@
 #define SYSCALL_STOP (SIGTRAP | 0x80)
 
 static char **directories;
+static bool delays_syncs;
 static int64_t delay_nanos;
 static int record;
 
@@ -73,12 +74,17 @@ static int attach_new_threads(pid_t process)
 	return attached;
 }
 
-/* Returns the descriptor that a stopped thread is about to write to, or -1. */
-static int written_descriptor(pid_t thread)
+/* Returns the descriptor that a stopped thread is about to write to or to sync, whichever is delayed, or -1. */
+static int target_descriptor(pid_t thread)
 {
 	struct __ptrace_syscall_info call;
 	if (ptrace(PTRACE_GET_SYSCALL_INFO, thread, sizeof call, &call) < 0 || call.op != PTRACE_SYSCALL_INFO_ENTRY)
 		return -1;
+
+	if (delays_syncs) {
+		bool is_sync = call.entry.nr == SYS_fsync || call.entry.nr == SYS_fdatasync || call.entry.nr == SYS_syncfs;
+		return is_sync ? (int)call.entry.args[0] : -1;
+	}
 
 	switch (call.entry.nr) {
 	case SYS_write:
@@ -100,7 +106,7 @@ static bool is_in_slow_directory(const char *path)
 {
 	for (char **directory = directories; *directory; directory++) {
 		size_t length = strlen(*directory);
-		if (strncmp(path, *directory, length) == 0 && path[length] == '/')
+		if (strncmp(path, *directory, length) == 0 && (path[length] == '/' || path[length] == '\0'))
 			return true;
 	}
 	return false;
@@ -109,7 +115,7 @@ static bool is_in_slow_directory(const char *path)
 /* Queues the thread if it is at the start of a slow write, and returns whether it is. */
 static bool delay_if_slow(pid_t thread)
 {
-	int descriptor = written_descriptor(thread);
+	int descriptor = target_descriptor(thread);
 	if (descriptor < 0 || delayed_count == MAX_THREADS)
 		return false;
 
@@ -179,17 +185,18 @@ static struct timespec resume_due_writes(void)
 
 int main(int count, char **arguments)
 {
-	if (count < 5) {
-		fprintf(stderr, "usage: slow-writes PID MILLISECONDS RECORD DIRECTORY...\n");
+	if (count < 6) {
+		fprintf(stderr, "usage: slow-writes PID writes|syncs MILLISECONDS RECORD DIRECTORY...\n");
 		return 2;
 	}
 
 	pid_t process = atoi(arguments[1]);
-	delay_nanos = atoll(arguments[2]) * 1000000;
-	directories = arguments + 4;
-	record = open(arguments[3], O_WRONLY | O_APPEND);
+	delays_syncs = strcmp(arguments[2], "syncs") == 0;
+	delay_nanos = atoll(arguments[3]) * 1000000;
+	directories = arguments + 5;
+	record = open(arguments[4], O_WRONLY | O_APPEND);
 	if (record < 0)
-		fail(arguments[3]);
+		fail(arguments[4]);
 
 	/* Closing stdin raises SIGIO. To exit only between two rounds of the loop loses no signal of the process. */
 	sigset_t signals;

@@ -5,9 +5,10 @@
     assert fault.delayed_writes > 0
 
 `start` and `stop` do the same without a block, and can be repeated. With `seconds=STALL`, writes wait until `stop`.
+`SlowSyncs` delays fsync, fdatasync and syncfs instead of the writes.
 
 A tracer (slow_writes.c) attaches to the process for the time of the fault, so a node needs no preparation and pays
-nothing at other times. Each thread waits for its own write only. Reads, syncs and stores to mapped files are not delayed,
+nothing at other times. Each thread waits for its own write only. Reads and stores to mapped files are not delayed,
 but every system call takes some microseconds longer. Signals and the exit status reach their receivers as usual. The
 fault ends with the process, so a node that is started again is healthy. A process can have only one tracer at a time.
 """
@@ -45,6 +46,8 @@ def build_tracer() -> Path:
 class SlowWrites:
     """Makes each write of a process to a file under one of the directories take `seconds` longer."""
 
+    CALLS = "writes"
+
     def __init__(self, pid: int, *directories: str | Path, seconds: float = 0.5) -> None:
         self.pid = pid
         self.directories = [os.path.realpath(directory, strict=True) for directory in directories]
@@ -69,20 +72,25 @@ class SlowWrites:
     def delayed_writes(self) -> int:
         return len(self.delayed_paths)
 
+    @property
+    def took_effect(self) -> bool:
+        return self.delayed_writes > 0
+
     def start(self) -> None:
         """Returns once the fault applies to every thread. Does nothing if it has already started."""
         if self._tracer:
             return
 
         milliseconds = -1 if self.seconds == STALL else round(self.seconds * 1000)
-        command = [str(self._program), str(self.pid), str(milliseconds), self._record.name, *self.directories]
+        command = [str(self._program), str(self.pid), self.CALLS, str(milliseconds), self._record.name]
+        command += self.directories
         tracer = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         assert tracer.stdout
 
         line = tracer.stdout.readline().decode().strip()
         if line != "attached":
             tracer.communicate()
-            raise LaunchError(f"cannot delay the writes of process {self.pid}: {line}")
+            raise LaunchError(f"cannot delay the {self.CALLS} of process {self.pid}: {line}")
         self._tracer = tracer
 
     def stop(self) -> None:
@@ -95,3 +103,9 @@ class SlowWrites:
         output, _ = tracer.communicate()
         if tracer.returncode != 0:
             raise LaunchError(f"the tracer of process {self.pid} exited with {tracer.returncode}: {output.decode()}")
+
+
+class SlowSyncs(SlowWrites):
+    """Makes each sync of one of the directories, or of a file under it, take `seconds` longer."""
+
+    CALLS = "syncs"

@@ -5,7 +5,7 @@ simulator uses (`logbus sim check`). The run is red as well when a client stands
 healed, a healthy partition is not served in time, an offline replica is in an ISR,
 a broker ends or panics without being asked to, a replica stays out of sync, or a kind of fault never hit.
 The seed also selects the setting: the delay, security, name lookups and firewall between the nodes, and the
-stresses, which are heavy writes during a fault, a slow disk, and a period without new connections.
+stresses, such as heavy writes during a fault, a slow disk, a throttled process or packet loss.
 
 It takes root: nodes have network namespaces, small disks and a process namespace of their own, and all of that is gone
 when the program ends, however it ends. Exit code: 0 green, 1 red, 77 when it cannot run here.
@@ -32,6 +32,7 @@ from tests.harness.isolated.namespaces import NAMESPACES, can_isolate
 from tests.harness.isolated.nodes import LAYOUTS
 from tests.harness.isolated.setting import SYNTAX_WITH_STRESSES, Setting, draw_setting, parse_setting_with_stresses
 from tests.harness.isolated.site import Site
+from tests.suites.chaos.demotion import holds_after_backoff
 from tests.suites.chaos.red import Red
 from tests.suites.chaos.silent_faults import MIN_NODES, SILENT_FAULTS, unmet_need
 
@@ -119,6 +120,8 @@ class Run:
         self.dice = random.Random(given.seed)
         self.reds = []
         self.injected, self.hit = Counter(), Counter()
+        # How often each node was the only sick one.
+        self.sickened = Counter()
         self.target = ""
         self.began = time.monotonic()
         # Kafka's own session timeout where there is time for it.
@@ -207,9 +210,7 @@ class Run:
         self.cluster.tool("quorum", "add", "--config", node.config, "--execute")
 
     def wait_until_in_sync(self):
-        from tests.harness.waits import holds_within
-
-        if not holds_within(self.cluster.is_in_sync, IN_SYNC_SECONDS, pause=0.5):
+        if not holds_after_backoff(self.cluster.is_in_sync, IN_SYNC_SECONDS, 0.5, self.nodes):
             out = self.cluster.out_of_sync()
             some = dict(list(out.items())[:5])
             raise Red(f"{len(out)} partitions stay out of sync, such as {some}")
@@ -527,7 +528,7 @@ def main():
         print(f"chaos: the fault `{needs_store[0]}` needs --tiered", file=sys.stderr)
         return 2
     if not given.only and "two-dirs" not in given.layout[: given.nodes]:
-        kinds = [kind for kind in kinds if kind != "move between disks"]
+        kinds = [kind for kind in kinds if kind not in ("move between disks", "slow syncs of one disk")]
     if not given.only and set(given.layout[: given.nodes]) == {"one-dir"}:
         kinds = [kind for kind in kinds if kind != "slow writes"]
     if DEAD_NODE in kinds and (given.unsynced or given.canary or given.nodes < MIN_NODES):

@@ -6,7 +6,16 @@ import time
 from typing import TYPE_CHECKING
 
 from tests.harness.isolated.availability import RESUME_SECONDS, seconds_until_writable
-from tests.harness.isolated.setting import HEAVY_WRITES, NO_NEW_CONNECTIONS, SLOW_DISK, Setting
+from tests.harness.isolated.setting import (
+    BUSY,
+    HEAVY_WRITES,
+    NO_NEW_CONNECTIONS,
+    PACKET_LOSS,
+    SLOW_DISK,
+    SLOW_SYNCS,
+    THROTTLED,
+    Setting,
+)
 from tests.suites.chaos.red import Red
 
 if TYPE_CHECKING:
@@ -16,7 +25,15 @@ if TYPE_CHECKING:
 # With fewer nodes, the loss of one ends the quorum.
 MIN_NODES = 3
 # The faults of stress_faults.py, and the stress that each needs in the setting.
-NEEDED_STRESSES = {"heavy writes": HEAVY_WRITES, "slow writes": SLOW_DISK, "no new connections": NO_NEW_CONNECTIONS}
+NEEDED_STRESSES = {
+    "heavy writes": HEAVY_WRITES,
+    "slow writes": SLOW_DISK,
+    "no new connections": NO_NEW_CONNECTIONS,
+    **dict.fromkeys(("slow syncs", "hung syncs", "slow syncs of one disk", "slow syncs on all"), SLOW_SYNCS),
+    **dict.fromkeys(("throttled", "throttled on all"), THROTTLED),
+    **dict.fromkeys(("packet loss", "packet loss on all"), PACKET_LOSS),
+    "heavy load": BUSY,
+}
 
 
 def _require_writes(run: Run, after: str) -> None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import functools
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from tests.suites.chaos.silent_faults import vanish
+from tests.suites.chaos.stresses import sick_brokers
 from tests.suites.chaos.stresses.heavy_writes import lose_host_under_heavy_writes
 from tests.suites.chaos.stresses.no_new_connections import create_partitions_without_new_connections
 from tests.suites.chaos.stresses.slow_disk import slow_down_disk
@@ -13,10 +16,12 @@ from tests.suites.chaos.stresses.stage import Stage
 if TYPE_CHECKING:
     from tests.suites.chaos.run import Run
 
+MIN_ISR = 2
+
 
 def _stage(run: Run) -> Stage:
     run.wait_until_in_sync()
-    return Stage(run.site, run.nodes, run.say)
+    return Stage(run.site, run.nodes, run.nodes, run.say)
 
 
 def heavy_writes(run: Run) -> bool:
@@ -50,4 +55,65 @@ def no_new_connections(run: Run) -> bool:
     return create_partitions_without_new_connections(_stage(run))
 
 
-STRESS_FAULTS = {"heavy writes": heavy_writes, "slow writes": slow_writes, "no new connections": no_new_connections}
+def _sicken_one(run: Run, stage: Stage, fault: sick_brokers.Fault) -> bool:
+    # The nodes take turns, because each relapse doubles the time until a broker returns.
+    node = run.note_target(min(run.dice.sample(run.nodes, len(run.nodes)), key=lambda node: run.sickened[node.id]))
+    run.sickened[node.id] += 1
+    return sick_brokers.sicken_one(stage, node, fault, MIN_ISR)
+
+
+def slow_syncs(run: Run, is_hung: bool = False) -> bool:
+    return _sicken_one(run, _stage(run), sick_brokers.slow_syncs(is_hung))
+
+
+def slow_syncs_of_one_disk(run: Run) -> bool:
+    candidates = [node for node in run.nodes if len(node.log_disks) == 2]
+    if not candidates:
+        return False
+
+    node = run.note_target(run.dice.choice(candidates))
+    run.sickened[node.id] += 1
+    # The first disk has the metadata log.
+    return sick_brokers.sicken_one_disk(_stage(run), node, node.log_disks[::-1], run.dice.random() < 0.5, MIN_ISR)
+
+
+def slow_syncs_on_all(run: Run) -> bool:
+    return sick_brokers.sicken_all(_stage(run), sick_brokers.slow_syncs(is_hung=run.dice.random() < 0.5))
+
+
+def throttled(run: Run) -> bool:
+    return _sicken_one(run, _stage(run), sick_brokers.throttled_process())
+
+
+def throttled_on_all(run: Run) -> bool:
+    return sick_brokers.sicken_all(_stage(run), sick_brokers.throttled_process())
+
+
+def packet_loss(run: Run) -> bool:
+    stage = _stage(run)
+    return _sicken_one(run, stage, sick_brokers.packet_loss(stage))
+
+
+def packet_loss_on_all(run: Run) -> bool:
+    stage = _stage(run)
+    return sick_brokers.sicken_all(stage, sick_brokers.packet_loss(stage, sick_brokers.LOSS_ON_ALL))
+
+
+def heavy_load(run: Run) -> bool:
+    return sick_brokers.saturate(_stage(run))
+
+
+STRESS_FAULTS: dict[str, Callable[[Run], bool]] = {
+    "heavy writes": heavy_writes,
+    "slow writes": slow_writes,
+    "no new connections": no_new_connections,
+    "slow syncs": slow_syncs,
+    "hung syncs": functools.partial(slow_syncs, is_hung=True),
+    "slow syncs of one disk": slow_syncs_of_one_disk,
+    "slow syncs on all": slow_syncs_on_all,
+    "throttled": throttled,
+    "throttled on all": throttled_on_all,
+    "packet loss": packet_loss,
+    "packet loss on all": packet_loss_on_all,
+    "heavy load": heavy_load,
+}

@@ -30,7 +30,7 @@ KINDS = {
     "needless-wait": "a partition waits for a broker, although a running replica has every committed record",
     "false-alarm": "`health` reports a loss in a partition that has lost nothing",
     "needless-warning": "`health` has a finding that no step explains",
-    "unavailable": "requests stall in an outage of the network or under a stress, or a node returns too slowly",
+    "unavailable": "requests stall in an outage of the network or under a stress, a stress shrinks an ISR, or a node returns too slowly",
     "stuck": "a request keeps failing, or the cluster does not recover",
     "crash": "a node panics or exits by itself",
 }

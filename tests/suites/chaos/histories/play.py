@@ -102,7 +102,7 @@ EFFECTS = (
     "a node gets a new address",
     "stay idle behind the firewall",
     "the firewall forgets all connections",
-    *stresses.EFFECTS.values(),
+    *stresses.EFFECTS,
     *(f"setting {part}" for part in DRAWN_PARTS),
     *map(str, ALL_LEVELS),
     FORWARDED,
@@ -203,8 +203,9 @@ def play_and_check(world: World, title: str, steps: dict[online.Step, int]) -> N
 def play_stress(world: World, stress: str) -> None:
     """Has its own random numbers, so that a seed selects the same other outages with and without it."""
     with world.own_dice(f"{stress} {world.options.seed}"):
-        if stresses.applies(world, stress):
-            play_and_check(world, stress, {functools.partial(stresses.inject, stress=stress): 1})
+        for outage in stresses.OUTAGES:
+            if outage.stress == stress and outage.applies(world):
+                play_and_check(world, stress, {functools.partial(stresses.inject, outage=outage): 1})
 
 
 def play(world: World, outage_count: int) -> None:

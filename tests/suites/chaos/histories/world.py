@@ -20,7 +20,7 @@ from tests.harness.isolated.disks import Disk
 from tests.harness.isolated.setting import Setting
 from tests.harness.isolated.shell import run
 from tests.harness.isolated.site import Site
-from tests.harness.waits import holds_within
+from tests.suites.chaos.demotion import holds_after_backoff
 from tests.suites.chaos.probe_requests import Partition, PartitionState, metadata
 from tests.suites.chaos.segments import CorruptBatch, read_log
 
@@ -258,7 +258,7 @@ class World:
                 return waited > self.options.max_wait_seconds
             return True
 
-        holds_within(passes, WAIT_SECONDS, pause=POLL_SECONDS)
+        holds_after_backoff(passes, WAIT_SECONDS, POLL_SECONDS, self.nodes)
         if results:
             return results[0]
         raise failures[0] if isinstance(failures[0], Violation) else Violation("stuck", f"{what}: {failures[0]}")

@@ -9,7 +9,6 @@ import statistics
 import threading
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Self
 
 from tests.harness import wire as plain_wire
@@ -19,8 +18,7 @@ from tests.harness.isolated.network import address
 from tests.harness.isolated.nodes import KAFKA, Node
 from tests.harness.isolated.slow_writes import SlowWrites
 from tests.harness.waits import holds_within
-from tests.suites.chaos.histories import wire
-from tests.suites.chaos.probe_requests import Partition, metadata
+from tests.suites.chaos.probe_requests import Partition
 from tests.suites.chaos.red import Red
 
 from .stage import Stage
@@ -84,8 +82,12 @@ class Requests:
         return f"{self.what}: {statistics.median(self._durations):.2f}s"
 
 
-def _write(broker: int, partition: Partition) -> bool:
-    with plain_wire.connect(f"{address(broker)}:{KAFKA}", RESUME_SECONDS + 1) as connection:
+def _write(source: int, partition: Partition) -> bool:
+    """Asks `source` for the leader each time, because a slow disk can lose its leaderships."""
+    with plain_wire.connect(f"{address(source)}:{KAFKA}", RESUME_SECONDS) as connection:
+        leader = plain_wire.metadata(connection, [partition[0]]).topics[partition[0]][partition[1]].leader
+
+    with plain_wire.connect(f"{address(leader)}:{KAFKA}", RESUME_SECONDS + 1) as connection:
         return plain_wire.produce_empty_record(connection, *partition, 1000 * RESUME_SECONDS) == 0
 
 
@@ -100,25 +102,13 @@ def _ask_metadata(broker: int) -> bool:
         return plain_wire.metadata(connection, [topic]).has_leaders(topic)
 
 
-def _place(stage: Stage, node: Node, partition: Partition, target: Disk) -> None:
-    name = f"{partition[0]}-{partition[1]}"
-
-    def move() -> str | None:
-        if [disk for disk in node.log_disks if Path(disk.path, "data", name).is_dir()] == [target]:
-            return None
-        wire.move_to_dir(node.id, partition, f"{target.path}/data")
-        return "it stays where it is"
-
-    stage.retry(f"cannot move {name} of broker {node.id} to {target.name}", move)
-
-
 def _open_partition(stage: Stage, topic: str, replicas: list[int], node: Node, disk: Disk | None) -> Callable[[], bool]:
     """Creates a topic with one partition that a node stores on this disk. Returns a function that writes to it."""
     partition = (topic, 0)
     stage.open_topic(topic, [replicas])
     if disk and node.id in replicas:
-        _place(stage, node, partition, disk)
-    return functools.partial(_write, metadata(node.id)[partition].leader, partition)
+        stage.place(node, partition, disk)
+    return functools.partial(_write, replicas[0], partition)
 
 
 def slow_down_disk(stage: Stage, node: Node, slow: Disk, fast: Disk | None) -> bool:

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import functools
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from tests.harness.isolated.availability import PARTITIONS, RESUME_SECONDS, seconds_until_writable
+from tests.harness.isolated.disks import Disk
 from tests.harness.isolated.nodes import Node
 from tests.harness.isolated.site import Site
-from tests.harness.waits import holds_within
+from tests.suites.chaos.demotion import holds_after_backoff
 from tests.suites.chaos.histories import wire
-from tests.suites.chaos.probe_requests import metadata
+from tests.suites.chaos.probe_requests import Partition, metadata
 from tests.suites.chaos.red import Red
 
 # This limit grows on an overloaded machine.
@@ -22,8 +23,9 @@ UNKNOWN_TOPIC, TOPIC_EXISTS, INVALID_PARTITIONS = 3, 36, 37
 
 
 class Stage:
-    def __init__(self, site: Site, brokers: Sequence[Node], say: Callable[[str], None]) -> None:
+    def __init__(self, site: Site, nodes: Sequence[Node], brokers: Sequence[Node], say: Callable[[str], None]) -> None:
         self.site = site
+        self.nodes = nodes
         self.brokers = brokers
         self.say = say
         self.ids: list[int] = [node.id for node in brokers]
@@ -47,7 +49,7 @@ class Stage:
                 problem = str(error)
             return problem is None
 
-        if not holds_within(passes, WAIT_SECONDS, POLL_SECONDS):
+        if not holds_after_backoff(passes, WAIT_SECONDS, POLL_SECONDS, self.nodes):
             raise Red(f"{what}: {problem}")
 
     def _request(self, what: str, send: Callable[[int], None], done: int) -> None:
@@ -63,9 +65,10 @@ class Stage:
 
         self.retry(f"cannot {what}", attempt)
 
-    def create_topic(self, name: str, replicas: list[list[int]]) -> None:
-        """Creates a topic that accepts writes with an ISR of any size, and waits until all brokers know it."""
-        create = functools.partial(wire.create_topic, name=name, replicas=replicas, configs={"min.insync.replicas": 1})
+    def create_topic(self, name: str, replicas: list[list[int]], configs: Mapping[str, object] | None = None) -> None:
+        """Creates a topic, and waits until all brokers know it. By default, it accepts writes with any ISR."""
+        configs = {"min.insync.replicas": 1, **(configs or {})}
+        create = functools.partial(wire.create_topic, name=name, replicas=replicas, configs=configs)
         self._request(f"create the topic {name}", create, TOPIC_EXISTS)
         self._topics[name] = len(replicas)
         self._wait_until_known(name)
@@ -83,6 +86,18 @@ class Stage:
             return next((f"broker {broker} lacks it" for broker in self.ids if last not in metadata(broker)), None)
 
         self.retry(f"{name}-{last[1]} does not appear", check)
+
+    def place(self, node: Node, partition: Partition, target: Disk) -> None:
+        """Moves a node's replica to one of its disks."""
+        name = f"{partition[0]}-{partition[1]}"
+
+        def move() -> str | None:
+            if [disk for disk in node.log_disks if Path(disk.path, "data", name).is_dir()] == [target]:
+                return None
+            wire.move_to_dir(node.id, partition, f"{target.path}/data")
+            return "it stays where it is"
+
+        self.retry(f"cannot move {name} of broker {node.id} to {target.name}", move)
 
     def delete_topics(self) -> None:
         """Deletes the temporary topics, and waits until no broker has them in its metadata or on a disk."""
@@ -132,9 +147,9 @@ class Stage:
             raise Red(f"acks=all writes to {topic} stall for over {RESUME_SECONDS} s {when}")
         return seconds
 
-    def open_topic(self, name: str, replicas: list[list[int]]) -> None:
+    def open_topic(self, name: str, replicas: list[list[int]], configs: Mapping[str, object] | None = None) -> None:
         """Creates a topic before a stress begins, and waits until it is replicated. A slow start is no failure."""
-        self.create_topic(name, replicas)
+        self.create_topic(name, replicas, configs)
         self.wait_for_full_isrs(f"after {name} was created")
 
         def write(index: int) -> None:
