@@ -1,10 +1,12 @@
-//! Validates changes to the voter set of the metadata quorum (KIP-853).
+//! Validates changes to the voter set of the metadata quorum (KIP-853), and the votes of a voter that has lost records.
 //!
 //! A new voter set takes effect as soon as it is appended. If its majority cannot respond, nothing can be committed
 //! again, not even the change that would undo it.
 
+use std::collections::BTreeMap;
+
 use crate::controller::Refusal;
-use logbus_model::{BrokerId, ErrorCode, Uuid};
+use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Uuid};
 
 /// Identifies a replica of the metadata log. The same node with another disk is another replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -114,8 +116,60 @@ fn remove(quorum: &QuorumView<'_>, key: ReplicaKey) -> Result<Vec<ReplicaKey>, R
     Ok(remaining)
 }
 
+/// The epoch and offset of a metadata log's last record, or `None` if it is empty. Raft elects the greater one.
+pub type LastRecord = Option<(LeaderEpoch, Offset)>;
+
+/// What a voter has learned about the log of another voter since its own start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PolledLog {
+    /// The first poll is still running.
+    Pending,
+    /// No poll has had a response.
+    Unreachable,
+    /// The latest response.
+    EndsWith(LastRecord),
+}
+
+/// The reason that a voter which is catching up does not support a candidate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Abstention {
+    /// It has not polled every voter yet, or knows none.
+    Polling,
+    /// Another voter has a more recent log than the candidate.
+    StaleCandidate,
+    /// These voters may have the only copy of a committed record.
+    Unreachable(Vec<BrokerId>),
+}
+
+/// Decides whether a wiped or restored voter may support a candidate, which can be itself.
+///
+/// A majority has every committed record, but this voter may have been part of it and lost its copy. Any one of the
+/// `others` may thus have the last copy. The exception is a new cluster, which must form with a majority: there, the
+/// candidate and all voters that respond have empty logs.
+///
+/// # Errors
+/// The reason to withhold the vote.
+pub fn validate_candidate(others: &BTreeMap<BrokerId, PolledLog>, candidate: LastRecord) -> Result<(), Abstention> {
+    if others.is_empty() {
+        return Err(Abstention::Polling);
+    }
+
+    let mut unreachable = Vec::new();
+    for (id, log) in others {
+        match *log {
+            PolledLog::Pending => return Err(Abstention::Polling),
+            PolledLog::Unreachable => unreachable.push(*id),
+            PolledLog::EndsWith(last) if last > candidate => return Err(Abstention::StaleCandidate),
+            PolledLog::EndsWith(_) => {}
+        }
+    }
+
+    if unreachable.is_empty() || candidate.is_none() { Ok(()) } else { Err(Abstention::Unreachable(unreachable)) }
+}
+
 #[cfg(test)]
 mod tests {
+    use super::PolledLog::{EndsWith, Pending, Unreachable};
     use super::VoterSetChange::{Add, Remove, Update};
     use super::*;
 
@@ -135,6 +189,33 @@ mod tests {
 
     fn code(quorum: &QuorumView<'_>, change: VoterSetChange) -> ErrorCode {
         validate_voter_change(quorum, change).map_or_else(|refusal| refusal.code, |_| ErrorCode::None)
+    }
+
+    const fn record(epoch: i32, offset: i64) -> LastRecord {
+        Some((LeaderEpoch(epoch), Offset(offset)))
+    }
+
+    /// Returns the decision of voter 1. The others have the IDs from 2 on.
+    fn supports(others: &[PolledLog], candidate: LastRecord) -> Result<(), Abstention> {
+        validate_candidate(&(2..).map(BrokerId).zip(others.iter().copied()).collect(), candidate)
+    }
+
+    #[test]
+    fn a_voter_that_is_catching_up_supports_only_the_most_recent_log_of_all_voters() {
+        let others = [EndsWith(record(3, 90)), EndsWith(record(4, 50))];
+        assert_eq!(supports(&others, record(4, 50)), Ok(()));
+        assert_eq!(supports(&others, record(3, 90)), Err(Abstention::StaleCandidate));
+
+        let one_down = [EndsWith(record(4, 50)), Unreachable];
+        assert_eq!(supports(&one_down, record(4, 50)), Err(Abstention::Unreachable(vec![BrokerId(3)])));
+    }
+
+    #[test]
+    fn empty_voters_form_a_cluster_unless_a_voter_has_records() {
+        assert_eq!(supports(&[EndsWith(None), Unreachable], None), Ok(()));
+        assert_eq!(supports(&[EndsWith(None), EndsWith(record(1, 0))], None), Err(Abstention::StaleCandidate));
+        assert_eq!(supports(&[EndsWith(None), Pending], None), Err(Abstention::Polling));
+        assert_eq!(supports(&[], None), Err(Abstention::Polling));
     }
 
     #[test]

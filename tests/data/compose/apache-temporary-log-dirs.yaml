@@ -1,4 +1,7 @@
-# KAFKA_LOG_DIRS names a directory outside the mounted volume. The node warns, unless the volume has its data from 0.7.0.
+# KAFKA_LOG_DIRS names a directory outside the mounted volume, so a new node is refused.
+x-test:
+  error: set KAFKA_LOG_DIRS=/var/lib/kafka/data
+
 services:
   kafka:
     image: apache/kafka:4.0.0

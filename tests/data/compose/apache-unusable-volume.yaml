@@ -1,4 +1,7 @@
 # The engine creates the host directory for root, and Kafka's image never writes to it. The root file system is read-only.
+x-test:
+  error: write to the volume at /var/lib/kafka/data
+
 services:
   kafka:
     image: apache/kafka:4.0.0

@@ -9,7 +9,7 @@ use logbus_wire::messages::metadata::MetadataRequest;
 use logbus_wire::messages::vote::{VoteRequest, VoteRequestPartitionData, VoteRequestTopicData};
 
 use crate::support::harness::{
-    CommandResult, command_result, free_address, logbus, logbus_bin, repository, run_with_stdin, wait_until,
+    CommandResult, UNSYNCED, command_result, free_address, logbus, logbus_bin, repository, run_with_stdin, wait_until,
 };
 use crate::support::node::{CLUSTER, Node, NodeBuilder};
 use crate::support::test_client::TestClient;
@@ -31,6 +31,10 @@ struct Deployment {
 
 impl Deployment {
     fn start(quorum: Quorum) -> Deployment {
+        Deployment::start_with(quorum, "")
+    }
+
+    fn start_with(quorum: Quorum, properties: &str) -> Deployment {
         let free_addresses = || [(); 3].map(|()| free_address());
         let mut cluster = Deployment {
             quorum,
@@ -43,7 +47,8 @@ impl Deployment {
         // The first voter comes last, so that the others already wait for it when it is formatted.
         for id in [2, 1, 0] {
             let format_args: &[&str] = if quorum == Quorum::Dynamic && id > 0 { &["-N"] } else { &[] };
-            cluster.nodes.insert(0, NodeBuilder::from_config(&cluster.config(id)).format_args(format_args).start());
+            let node = NodeBuilder::from_config(&cluster.config(id)).properties(properties);
+            cluster.nodes.insert(0, node.format_args(format_args).start());
         }
         cluster.nodes.iter().for_each(|node| node.wait_for_status("ready"));
         if quorum == Quorum::Dynamic {
@@ -182,7 +187,8 @@ fn replaces_a_lost_disk(quorum: Quorum) {
 }
 
 fn recovers_from_a_power_cut(quorum: Quorum) {
-    let mut cluster = Deployment::start(quorum);
+    // Replicas that have synced every record would lead again without an operator.
+    let mut cluster = Deployment::start_with(quorum, UNSYNCED);
     // Stopped processes cannot react to the end of the others.
     let pids = cluster.nodes.iter().map(|node| node.pid().to_string());
     assert!(Command::new("kill").arg("-STOP").args(pids).status().unwrap().success());
@@ -266,9 +272,14 @@ fn a_second_quorum_with_the_id_of_a_running_cluster_is_not_formatted() {
     cluster.wipe(&["data", "second"]);
     let mut native = logbus(["storage", "format", "--standalone", "--cluster-id", CLUSTER, "--config"]);
     let native = command_result(native.arg(cluster.nodes[0].config()).output().unwrap());
-    for refused in [cluster.nodes[0].try_format(&["--standalone"]), native] {
+    let only_itself = format!("0@{}:{}", cluster.controllers[0], Uuid::random());
+    let listed = cluster.nodes[0].try_format(&["--initial-controllers", &only_itself]);
+    for refused in [cluster.nodes[0].try_format(&["--standalone"]), listed, native] {
         assert!(refused.code == 1 && refused.err.contains("a second, empty quorum"), "{refused:?}");
     }
+    let mut container = logbus(["broker", "--from-env", "--config"]);
+    container.arg(cluster.nodes[0].config()).env("CLUSTER_ID", CLUSTER).env("KAFKA_INITIAL_CONTROLLERS", &only_itself);
+    Node::spawn(container).wait_for_failure("a second, empty quorum");
     assert!(!cluster.nodes[0].path("data").exists());
 
     // Without a running cluster, only the option shows that a new quorum is meant.

@@ -138,6 +138,7 @@ class ZooKeeperLock(ImageTest):
             self.assertEqual(result.returncode, 0, result.stderr)
 
     def test_a_second_broker_with_the_same_id_is_refused(self) -> None:
+        self.broker |= settings(broker_id=1)
         first = self.start_broker()
         self.assert_fails(self.start(self.broker), "another broker has the lock")
         self.produce(first, {})
@@ -150,6 +151,7 @@ class ZooKeeperLock(ImageTest):
         first.wait()
 
         self.assert_fails(self.start(self.broker | settings(broker_id=2)), "broker 1 uses ZooKeeper")
+        self.assert_fails(self.start(self.broker), "a broker with another log directory uses ZooKeeper")
         self.assert_group_consumes(self.start_broker(volumes=volumes), {})
 
     def test_a_refused_broker_never_starts_alone_and_the_first_cannot_join_a_quorum(self) -> None:
@@ -172,6 +174,7 @@ class ZooKeeperLock(ImageTest):
         self.assert_fails(self.start(member, volumes=first_volumes), "has the data of a single node")
 
     def test_a_broker_serves_without_zookeeper_and_takes_the_lock_again(self) -> None:
+        self.broker |= settings(broker_id=1)
         first = self.start_broker()
         self.zookeeper.signal(signal.SIGSTOP)
         self.wait_for_log(first, "cannot renew the lock")

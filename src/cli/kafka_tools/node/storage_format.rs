@@ -82,7 +82,8 @@ pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Writ
         ignore_formatted: options.has("--ignore-formatted"),
         now: TimestampMs::now(),
     };
-    if standalone && !metadata_dir.join(META_PROPERTIES_FILE).exists() {
+    let is_sole_voter = standalone || matches!(&voters[..], [voter] if voter.id == config.node_id().get());
+    if is_sole_voter && !metadata_dir.join(META_PROPERTIES_FILE).exists() {
         run_future(logbus_client::node::refuse_second_quorum(config, request.cluster_id))?.map_err(Stop::Failure)?;
     }
 

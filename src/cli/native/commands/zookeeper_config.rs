@@ -5,12 +5,13 @@
 
 mod conversion;
 mod lock;
+mod owner;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use self::conversion::{Conversion, UNKNOWN_HOST, UNKNOWN_ID};
-pub(crate) use self::lock::Lock;
+pub(crate) use self::lock::{Lock, Refusal};
 use crate::error::CliError;
 use logbus_config::{BrokerConfig, ZOOKEEPER_ROUTES};
 use logbus_log::files::MetaProperties;
@@ -81,6 +82,11 @@ impl SingleBroker {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Returns whether the file sets the broker's ID. Otherwise ZooKeeper would generate one for each log directory.
+    fn has_own_id(&self) -> bool {
+        !Conversion::of(&self.properties, true).voter.starts_with(UNKNOWN_ID)
     }
 
     fn zookeeper_connect(&self) -> &str {

@@ -6,6 +6,7 @@
 //! is a KRaftVoters record. The vote is stored in `quorum-state`, and snapshots in `<offset>-<epoch>.checkpoint`.
 
 mod adaptive;
+mod catch_up;
 mod disk;
 mod entries;
 #[cfg(test)]

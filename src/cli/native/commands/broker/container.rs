@@ -24,7 +24,7 @@ use self::sources::{Merged, Source};
 use self::variables::Variables;
 use self::volumes::Volumes;
 pub(super) use self::volumes::is_image;
-use crate::commands::zookeeper_config::{self, Lock, SingleBroker, Syntax};
+use crate::commands::zookeeper_config::{self, Lock, Refusal, SingleBroker, Syntax};
 use crate::error::CliError;
 use logbus_broker::runtime::broker::Broker;
 use logbus_config::BrokerConfig;
@@ -120,7 +120,7 @@ impl Startup {
         }
     }
 
-    /// Verifies that the node can write to its data, and warns about what it cannot keep or serve.
+    /// Verifies that the node uses its volume and can write to it, and warns about what it cannot keep or serve.
     pub(super) fn check(&self, config: &BrokerConfig) -> Result<(), CliError> {
         self.volumes.check(config)?;
         if let Some(warning) = defaults::replication_warning(config) {
@@ -133,23 +133,25 @@ impl Startup {
     pub(super) async fn prepare(&self, config: &BrokerConfig) -> Result<Option<Lock>, CliError> {
         let dir = config.metadata_log_dir();
         let failed = |error| CliError::file("write to", &dir, &error);
+        let refuse = |refusal: Refusal| {
+            let recorded = if refusal.has_other_broker { markers::record_other_brokers(&dir) } else { Ok(()) };
+            recorded.map_or_else(failed, |()| refusal.error)
+        };
 
         markers::check_quorum(config)?;
+        storage::refuse_second_quorum(config, &self.variables).await?;
 
         let mut lock = None;
         if let Some(single_broker) = &self.single_broker {
-            match Lock::acquire(single_broker.clone(), config.node_id()).await {
-                Ok(acquired) => lock = Some(acquired),
-                Err(refusal) => {
-                    if refusal.has_other_broker {
-                        markers::record_other_brokers(&dir).map_err(failed)?;
-                    }
-                    return Err(refusal.error);
-                }
-            }
+            let acquired = Lock::acquire(single_broker.clone(), config.node_id(), storage::directory_id(config)?).await;
+            lock = Some(acquired.map_err(refuse)?);
         }
 
         storage::format_if_new(config, &self.variables, &self.merged.scram_credentials)?;
+        if let Some(lock) = &mut lock {
+            lock.bind_to(storage::directory_id(config)?).await.map_err(refuse)?;
+        }
+
         if is_image() || lock.is_some() {
             markers::record_single_node(config).map_err(failed)?;
         }

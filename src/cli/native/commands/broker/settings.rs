@@ -5,11 +5,13 @@ use std::path::Path;
 
 use super::Broker;
 use super::container::{self, Files, Startup};
+use crate::commands::storage::format::{names_other_controllers, refuse_lost_metadata};
 use crate::commands::zookeeper_config;
 use crate::error::CliError;
 use logbus_broker::format;
 use logbus_client::text_file::not_text;
 use logbus_config::{BrokerConfig, ConfigError, ListenerError};
+use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_model::Properties;
 
 /// Derives the effective configuration, if the node starts with the conventions of the image.
@@ -110,8 +112,16 @@ fn hint(error: &ConfigError, is_from_env: bool) -> &'static str {
     }
 }
 
-/// Formats the log directories if they are new.
+/// Formats the log directories if they are new, unless that would start a quorum beside an existing one.
 pub(super) fn format_if_new(config: &BrokerConfig) -> Result<(), CliError> {
+    if !config.metadata_log_dir().join(META_PROPERTIES_FILE).exists() {
+        if names_other_controllers(config) {
+            // The start then fails, with advice on how to join them.
+            return Ok(());
+        }
+        refuse_lost_metadata(config)?;
+    }
+
     format::format_if_new(config).map_err(|e| {
         CliError::failed(e.to_string()).with_hint("run `logbus storage info` to inspect the log directories")
     })

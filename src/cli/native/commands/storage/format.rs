@@ -12,9 +12,9 @@ use logbus_client::node::{other_controllers, refuse_second_quorum, running_contr
 use logbus_client::text_file::not_text;
 use logbus_config::{BrokerConfig, Role};
 use logbus_kafka_tools::node::storage_scram;
-use logbus_log::LogError;
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatError, FormatRequest, VoterEndpoint, format_storage};
+use logbus_log::{LogError, scan_log_dir};
 use logbus_model::Warning;
 use logbus_model::{Properties, TimestampMs, Uuid};
 use logbus_wire::records::metadata::MetadataRecord;
@@ -42,11 +42,12 @@ pub(crate) struct Args {
     /// Join an existing controller quorum instead of forming a single-node quorum
     #[arg(short = 'N', long)]
     no_initial_controllers: bool,
-    /// Start a new quorum with this node as its only voter, although the configuration names other controllers
+    /// Start a new quorum with this node as its only voter, although it has partitions or its configuration names other
+    /// controllers
     #[arg(short, long, conflicts_with = "no_initial_controllers")]
     standalone: bool,
-    /// Never start a separate cluster if the configuration names other controllers; for service managers
-    #[arg(long, conflicts_with = "standalone")]
+    /// Has no effect; copies of the service unit of 0.8.0 pass it
+    #[arg(long, conflicts_with = "standalone", hide = true)]
     unattended: bool,
     /// Create a SCRAM user, as SCRAM-SHA-256=[name=alice,password=secret]; may be repeated
     #[arg(short = 'S', long, value_name = "CREDENTIAL")]
@@ -103,6 +104,8 @@ impl Args {
                     ));
                 }
             }
+        } else if is_new_node && !self.standalone && !self.no_initial_controllers {
+            refuse_lost_metadata(&config)?;
         }
         let cluster_id = known_cluster.unwrap_or_else(|| Uuid::random().to_string());
         let mut actions = Actions::new(&self.output, "format", "directory", false)?;
@@ -186,6 +189,26 @@ fn find_cluster_id(dirs: &[PathBuf]) -> Result<Option<String>, CliError> {
 /// Returns whether the node is configured to be part of a quorum with a controller other than itself.
 pub(crate) fn names_other_controllers(config: &BrokerConfig) -> bool {
     !config.has_role(Role::Controller) || !other_controllers(config).is_empty()
+}
+
+/// Fails if the only controller is about to get an empty metadata log although it has partitions. It would start a second
+/// quorum under the same cluster ID, and set the partitions aside.
+pub(crate) fn refuse_lost_metadata(config: &BrokerConfig) -> Result<(), CliError> {
+    let metadata_dir = config.metadata_log_dir();
+    let has_partitions = |dir: &PathBuf| scan_log_dir(dir).is_ok_and(|logs| !logs.is_empty());
+    let Some(dir) = config.log_dirs().into_iter().find(|dir| *dir != metadata_dir && has_partitions(dir)) else {
+        return Ok(());
+    };
+
+    let problem = format!(
+        "the metadata directory {} is not formatted, but {} has partitions, which a new metadata log would not know",
+        metadata_dir.display(),
+        dir.display()
+    );
+    Err(CliError::failed(problem).with_hint(
+        "mount its disk; it is the first entry of log.dirs unless metadata.log.dir is set. If it is lost, give up all \
+         topics with `logbus storage format --config FILE --standalone --ignore-formatted`",
+    ))
 }
 
 /// Returns advice for an unformatted node that is to join other controllers. It names their cluster ID if they respond.

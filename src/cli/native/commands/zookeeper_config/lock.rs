@@ -1,7 +1,8 @@
 //! Uses a file's own ZooKeeper to ensure that only one broker runs the file as a single node.
 //!
-//! Below the chroot of `zookeeper.connect`, the persistent znode `/logbus` has the ID of the first broker, so that no other
-//! takes over with an empty log directory while that one restarts. Its ephemeral child `lock` excludes brokers with the same ID.
+//! Below the chroot of `zookeeper.connect`, the persistent znode `/logbus` names the first broker (see `owner`), so that no other
+//! takes over with an empty log directory while that one restarts. Its ephemeral child `lock` excludes brokers that it cannot
+//! tell apart.
 
 use std::time::Duration;
 
@@ -10,8 +11,9 @@ use tracing::{info, warn};
 use zookeeper_client::{Acls, Client, CreateMode, Error};
 
 use super::SingleBroker;
+use super::owner::Claimant;
 use crate::error::CliError;
-use logbus_model::BrokerId;
+use logbus_model::{BrokerId, Uuid};
 
 /// How long the lock outlives a broker that was killed, unless ZooKeeper's minimum is higher.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
@@ -24,7 +26,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The right to run a file for ZooKeeper as a single node.
 pub(crate) struct Lock {
     broker: SingleBroker,
-    node_id: BrokerId,
+    claimant: Claimant,
     servers: String,
     chroot: String,
     client: Option<Client>,
@@ -33,7 +35,7 @@ pub(crate) struct Lock {
 /// The error of a node that may not start.
 pub(crate) struct Refusal {
     pub(crate) error: CliError,
-    /// Whether a broker with another ID uses this ZooKeeper.
+    /// Whether another broker uses this ZooKeeper.
     pub(crate) has_other_broker: bool,
 }
 
@@ -45,7 +47,7 @@ enum Failure {
         session_timeout: Duration,
     },
     OtherBroker {
-        id: String,
+        owner: String,
     },
     KafkaCluster,
 }
@@ -57,7 +59,12 @@ impl From<Error> for Failure {
 }
 
 impl Lock {
-    pub(crate) async fn acquire(broker: SingleBroker, node_id: BrokerId) -> Result<Lock, Refusal> {
+    /// Takes the lock for a node whose metadata directory has this ID, or is not formatted yet.
+    pub(crate) async fn acquire(
+        broker: SingleBroker,
+        node_id: BrokerId,
+        directory_id: Option<Uuid>,
+    ) -> Result<Lock, Refusal> {
         let address = broker.zookeeper_connect();
         let (servers, chroot) = address.split_at(address.find('/').unwrap_or(address.len()));
         let servers =
@@ -65,17 +72,24 @@ impl Lock {
         let chroot = chroot.trim_end_matches('/').to_owned();
         info!("waiting for the lock in ZooKeeper at {address}");
 
-        let mut lock = Lock { broker, node_id, servers, chroot, client: None };
-        if let Err(failure) = lock.take().await {
-            let has_other_broker = matches!(failure, Failure::OtherBroker { .. });
-            return Err(Refusal { error: lock.refusal(&failure), has_other_broker });
-        }
+        let claimant = Claimant { node_id, has_own_id: broker.has_own_id(), directory_id: None };
+        let mut lock = Lock { broker, claimant, servers, chroot, client: None };
+        lock.bind_to(directory_id).await?;
 
         warn!(
             "running as a single KRaft node, with ZooKeeper only as a lock: programs that read ZooKeeper find no broker \
              and no topics there, and must use a bootstrap server"
         );
         Ok(lock)
+    }
+
+    /// Takes the lock for this directory. A new node must do so after its format, and before it accepts records.
+    pub(crate) async fn bind_to(&mut self, directory_id: Option<Uuid>) -> Result<(), Refusal> {
+        self.claimant.directory_id = directory_id;
+        let Err(failure) = self.take().await else { return Ok(()) };
+
+        let has_other_broker = matches!(failure, Failure::OtherBroker { .. } | Failure::Held { .. });
+        Err(Refusal { error: self.refusal(&failure), has_other_broker })
     }
 
     /// Keeps the lock, and returns when another broker has appeared. Like Kafka, the node keeps serving without ZooKeeper.
@@ -150,16 +164,16 @@ impl Lock {
         }
 
         let owner_path = self.owner_path();
-        let own_id = self.node_id.to_string();
+        let claim = self.claimant.claim();
         if client.check_stat(&owner_path).await?.is_none() {
             if !self.chroot.is_empty() {
                 client.mkdir(&self.chroot, &CreateMode::Persistent.with_acls(Acls::anyone_all())).await?;
             }
-            create(&client, &owner_path, &own_id, CreateMode::Persistent).await?;
+            create(&client, &owner_path, &claim, CreateMode::Persistent).await?;
         }
-        let (owner, _) = client.get_data(&owner_path).await?;
-        if owner != own_id.as_bytes() {
-            return Err(Failure::OtherBroker { id: String::from_utf8_lossy(&owner).into_owned() });
+        let (stored, stat) = client.get_data(&owner_path).await?;
+        if let Some(owner) = self.claimant.other_owner(&String::from_utf8_lossy(&stored)) {
+            return Err(Failure::OtherBroker { owner });
         }
 
         let lock_path = format!("{owner_path}/lock");
@@ -169,6 +183,10 @@ impl Lock {
         let holder = client.check_stat(&lock_path).await?.map(|stat| stat.ephemeral_owner);
         if holder != Some(client.session_id().0) {
             return Err(Failure::Held { session_timeout: client.session_timeout() });
+        }
+
+        if stored != claim.as_bytes() {
+            client.set_data(&owner_path, claim.as_bytes(), Some(stat.version)).await?;
         }
         Ok(())
     }
@@ -197,8 +215,8 @@ impl Lock {
             Failure::Held { .. } => {
                 self.broker.refusal_for_cluster(&format!("another broker has the lock in {zookeeper}"))
             }
-            Failure::OtherBroker { id } => self.broker.refusal_for_cluster(&format!(
-                "broker {id} uses {zookeeper}; if it is gone for good, delete the znode {}",
+            Failure::OtherBroker { owner } => self.broker.refusal_for_cluster(&format!(
+                "{owner} uses {zookeeper}; if it is gone for good, delete the znode {}",
                 self.owner_path()
             )),
             Failure::KafkaCluster => self.broker.refusal(&format!("{zookeeper} has a Kafka cluster")),

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::catch_up::mark_if_new_or_copied;
 use super::kafka_voters::{OnKafkaVoters, OtherVoters, VoterPoll};
 use super::observer::{ObserverKind, start_observer_as};
 use super::raft::{StartMode, start_in_mode};
@@ -24,6 +25,7 @@ use super::{
 };
 use crate::runtime::cluster::peers::connector::Connector;
 use logbus_log::LogError;
+use logbus_log::storage::METADATA_DIR;
 use logbus_model::{BrokerId, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 use logbus_tasks::JoinHandle;
@@ -119,6 +121,8 @@ pub(crate) async fn start_controller(
     bootstrap: Vec<String>,
     publish: Publisher,
 ) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
+    mark_if_new_or_copied(&settings.metadata_dir.join(METADATA_DIR))?;
+
     let factory = RoleFactory { settings: settings.clone(), disk, connector: connector.clone(), bootstrap, publish };
     let (first, image) = factory.start(&Role::ByVoterSet(StartMode::ListedInLog)).await?;
     let role = Arc::new(ArcSwap::from_pointee(first));

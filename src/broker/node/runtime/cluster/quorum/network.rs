@@ -16,6 +16,7 @@ use openraft::raft::{
 };
 use tokio::time::Instant;
 
+use super::catch_up::CatchUp;
 use super::kafka_voters::is_apache_kafka;
 use super::machine::CheckpointFile;
 use super::pre_votes::PreVotes;
@@ -39,20 +40,21 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_APPEND_TIMEOUT: Duration = Duration::from_secs(60);
 /// An append gets extra time for its upload at this rate, because it can have megabytes for a voter that catches up.
 const MIN_BYTES_PER_SECOND: u64 = 64 << 10;
+/// The epoch of the pre-vote that reads the end of a voter's log. No voter grants it.
+const POLL_EPOCH: i32 = -1;
 
 /// The factory of clients for the other voters.
 #[derive(Clone)]
 pub(super) struct Peers {
     pub(super) channels: Arc<QuorumChannels>,
     pub(super) pre_votes: Arc<PreVotes>,
+    pub(super) catch_up: Arc<CatchUp>,
     /// The time after which the response to a vote or a heartbeat is of no use.
     pub(super) election_timeout: Duration,
 }
 
-impl RaftNetworkFactory<Types> for Peers {
-    type Network = Peer;
-
-    async fn new_client(&mut self, target: i32, _: &Member) -> Peer {
+impl Peers {
+    fn client(&self, target: i32) -> Peer {
         let request_timeout = self.channels.request_timeout();
         Peer {
             peers: self.clone(),
@@ -62,8 +64,27 @@ impl RaftNetworkFactory<Types> for Peers {
         }
     }
 
-    async fn new_heartbeat_client(&mut self, target: i32, member: &Member) -> Peer {
-        Peer { is_for_heartbeats: true, ..self.new_client(target, member).await }
+    /// Returns a response with the end of a voter's log, or `None` if it is unreachable. Every release reports that end
+    /// when it rejects a pre-vote.
+    pub(super) async fn poll_log(&self, own_id: i32, target: i32) -> Option<VoteResponse<Types>> {
+        let request = PeerRequest::PreVote(VoteRequest::new(Vote::new(POLL_EPOCH, own_id), None));
+        let exchange = self.client(target).prepare(&request).await.ok()?;
+        match exchange.run(self.channels.request_timeout()).await {
+            Ok(PeerResponse::Vote(response)) => Some(response),
+            _ => None,
+        }
+    }
+}
+
+impl RaftNetworkFactory<Types> for Peers {
+    type Network = Peer;
+
+    async fn new_client(&mut self, target: i32, _: &Member) -> Peer {
+        self.client(target)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: i32, _: &Member) -> Peer {
+        Peer { is_for_heartbeats: true, ..self.client(target) }
     }
 }
 
@@ -279,6 +300,7 @@ impl RaftNetworkV2<Types> for Peer {
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         self.peers.channels.stats().record_vote(request.vote);
+        self.peers.catch_up.on_vote(request.last_log_id);
         match self.send_urgent_request(PeerRequest::Vote(request)).await? {
             PeerResponse::Vote(response) => Ok(response),
             other => Err(self.unexpected_response(&other).into()),
@@ -290,8 +312,13 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        let own_last = request.last_log_id;
         match self.send_urgent_request(PeerRequest::PreVote(request)).await? {
-            PeerResponse::Vote(response) => Ok(response),
+            // A node that is catching up still sends the request, because that makes a newly added observer a voter.
+            PeerResponse::Vote(mut response) => {
+                response.vote_granted = response.vote_granted && self.peers.catch_up.supports(own_last);
+                Ok(response)
+            }
             other => Err(self.unexpected_response(&other).into()),
         }
     }

@@ -14,6 +14,7 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use openraft::storage::Snapshot;
 use tokio::sync::{Mutex, watch};
 
+use super::catch_up;
 use super::identity::{Identity, PROBE_EPOCH};
 use super::leadership::LeaderContact;
 use super::machine::{CheckpointFile, StateMachine, read_checkpoint_voters};
@@ -113,7 +114,14 @@ impl PeerHandler {
                 PeerResponse::Vote(VoteResponse::new(vote, None, false))
             }
             PeerRequest::PreVote(request) => {
-                self.raft.pre_vote(request).await.map_or_else(|e| refused(&e), PeerResponse::Vote)
+                let candidate_last = request.last_log_id;
+                match self.raft.pre_vote(request).await {
+                    Ok(mut response) => {
+                        response.vote_granted = response.vote_granted && self.peers.catch_up.supports(candidate_last);
+                        PeerResponse::Vote(response)
+                    }
+                    Err(e) => refused(&e),
+                }
             }
             PeerRequest::TransferLeader(request) => match self.raft.handle_transfer_leader(request).await {
                 Ok(outcome) => PeerResponse::TransferLeader(outcome.is_ok()),
@@ -127,8 +135,13 @@ impl PeerHandler {
     }
 
     async fn vote(&self, mut request: VoteRequest<Types>) -> PeerResponse {
-        // Only a transfer by this node's own leader may end that leader's lease. An epoch has one leader.
         let own = self.raft.metrics().borrow_watched().vote;
+        let candidate_last = request.last_log_id;
+        if !self.peers.catch_up.supports(candidate_last) {
+            return PeerResponse::Vote(VoteResponse::new(own, None, false));
+        }
+
+        // Only a transfer by this node's own leader may end that leader's lease. An epoch has one leader.
         let is_own_leader = |former: &Vote| former.leader_id.term == own.leader_id.term;
         request.leadership_transfer_from = request.leadership_transfer_from.filter(is_own_leader).and(Some(own));
 
@@ -136,16 +149,21 @@ impl PeerHandler {
         let response = self.raft.vote(request).await;
         if response.as_ref().is_ok_and(|response| response.vote_granted) {
             self.peers.channels.stats().record_vote(vote);
+            self.peers.catch_up.on_vote(candidate_last);
         }
         response.map_or_else(|error| PeerResponse::Rejected(error.to_string()), PeerResponse::Vote)
     }
 
     async fn append(&self, request: AppendEntriesRequest<Types>) -> PeerResponse {
         let records = request.entries.len() as u64;
+        let completes_log = catch_up::is_completed_by(&request);
         match self.raft.append_entries(request).await.map(AppendResponse::from) {
             Ok(response) => {
                 if matches!(response, AppendResponse::Success) {
                     self.peers.channels.stats().count_replicated(records);
+                    if completes_log {
+                        self.peers.catch_up.finish();
+                    }
                 }
                 // A former leader gets the higher vote in the response, and does not count as contact.
                 if !matches!(response, AppendResponse::HigherVote(_)) {

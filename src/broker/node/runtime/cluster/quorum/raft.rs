@@ -16,6 +16,7 @@ use openraft::{Config, Raft, SnapshotPolicy};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::catch_up::{self, CatchUp};
 use super::identity::{Identity, is_voter};
 use super::leadership::{self, LeaderContact, watch_leadership};
 use super::machine::{ApplyProgress, Publish, StateMachine};
@@ -143,8 +144,8 @@ pub(super) async fn start_in_mode(
         // `watch_voters` enables elections.
         enable_elect: false,
         enable_pre_vote: Some(true),
-        // With static voters, a voter whose disk was replaced comes back empty under the same id. It is replicated to
-        // again, as in Kafka. Also as in Kafka, replacing the disks of a majority loses the log.
+        // A wiped or restored voter comes back with a shorter log under the same id, and must be replicated to again.
+        // `catch_up` restricts its votes meanwhile.
         allow_log_reversion: Some(true),
         // A restarted leader starts a new epoch, by which time its earlier proposals are committed or discarded.
         enable_leader_restore: Some(false),
@@ -158,6 +159,7 @@ pub(super) async fn start_in_mode(
     let peers = Peers {
         channels: Arc::clone(&channels),
         pre_votes: Arc::default(),
+        catch_up: Arc::new(CatchUp::open(settings.metadata_dir.join(METADATA_DIR))),
         election_timeout: Duration::from_millis(config.election_timeout_min),
     };
     let raft = Raft::new(node, Arc::new(config), peers.clone(), store, machine).await.map_err(|e| engine_error(&e))?;
@@ -179,6 +181,7 @@ pub(super) async fn start_in_mode(
             Arc::clone(&leader_contact),
         )),
         logbus_tasks::spawn(watch_voters(raft.clone(), voters_tx, Arc::clone(&channels), Arc::clone(&log), node)),
+        logbus_tasks::spawn(catch_up::run(raft.clone(), peers.clone(), disk.clone())),
         logbus_tasks::spawn(watch_progress(raft.clone(), Arc::clone(&voter_progress))),
         logbus_tasks::spawn(trigger_snapshots(raft.clone(), Arc::clone(&apply_progress), settings.clone())),
     ];

@@ -9,7 +9,7 @@ use logbus_log::files::{write_atomically, write_over};
 use logbus_model::{BrokerId, LeaderEpoch, Uuid};
 
 /// The file name, in the directory of the metadata log.
-const QUORUM_STATE: &str = "quorum-state";
+pub(super) const QUORUM_STATE: &str = "quorum-state";
 
 #[derive(Debug)]
 pub(super) struct VoteFile {

@@ -13,13 +13,27 @@ use logbus_broker::format::bootstrap_values;
 use logbus_broker::server::host_name;
 use logbus_config::{BrokerConfig, Role};
 use logbus_kafka_tools::node::storage_scram;
-use logbus_log::files::MetaProperties;
+use logbus_log::files::{META_PROPERTIES_FILE, MetaProperties};
 use logbus_log::storage::{FormatError, FormatRequest, InitialVoter, VoterEndpoint, format_with_voters};
 use logbus_model::{SortRows as _, TimestampMs, Uuid};
 use logbus_wire::records::metadata::MetadataRecord;
 
 /// The cluster ID of Kafka's image. Nodes without `CLUSTER_ID` rely on all having the same one.
 const DEFAULT_CLUSTER_ID: &str = logbus_client::DEFAULT_CLUSTER_ID;
+
+/// Fails if `KAFKA_INITIAL_CONTROLLERS` would make a node that has lost its volume found its running cluster again.
+pub(super) async fn refuse_second_quorum(config: &BrokerConfig, variables: &Variables) -> Result<(), CliError> {
+    let is_dynamic = config.has_role(Role::Controller) && config.controller_quorum_voters().is_empty();
+    if !is_dynamic || config.metadata_log_dir().join(META_PROPERTIES_FILE).exists() {
+        return Ok(());
+    }
+
+    if matches!(&initial_voters(config, variables)?[..], [voter] if voter.id == config.node_id().get()) {
+        let cluster_id = cluster_id(variables, None);
+        logbus_client::node::refuse_second_quorum(config, cluster_id).await.map_err(CliError::failed)?;
+    }
+    Ok(())
+}
 
 /// Formats the directories that are not formatted yet, and verifies that the others belong to this node.
 pub(super) fn format_if_new(
@@ -93,6 +107,12 @@ pub(super) fn format_if_new(
         info!(dir = %dir.display(), cluster_id, "formatted storage directory");
     }
     Ok(())
+}
+
+/// Returns the ID of the metadata directory, or `None` if it is not formatted.
+pub(super) fn directory_id(config: &BrokerConfig) -> Result<Option<Uuid>, CliError> {
+    let meta = MetaProperties::read(&config.metadata_log_dir()).map_err(|error| failure(error.into()))?;
+    Ok(meta.and_then(|meta| meta.directory_id))
 }
 
 fn cluster_id<'a>(variables: &'a Variables, stored: Option<&'a str>) -> &'a str {

@@ -1,4 +1,4 @@
-//! Chooses the log directory, so that a node finds the data that a Kafka image left, and warns if it cannot keep its own.
+//! Chooses the log directory, so that a node finds the data that a Kafka image left, and keeps its own on a mounted volume.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,8 +11,9 @@ use tracing::{info, warn};
 use super::listeners::entries;
 use super::mounts::{Mounts, Storage};
 use super::{defaults, markers};
+use crate::commands::zookeeper_config::has_metadata_log;
 use crate::error::CliError;
-use logbus_config::BrokerConfig;
+use logbus_config::{BrokerConfig, Role};
 use logbus_log::files::{META_PROPERTIES_FILE, MetaProperties};
 use logbus_model::Properties;
 use logbus_platform::procfs;
@@ -197,9 +198,16 @@ impl Volumes {
         self.with_data.iter().any(|known| Path::new(known) == Path::new(dir))
     }
 
-    /// Verifies that the node can write to its data, and warns about data that it does not serve or cannot keep.
+    /// Verifies that the node uses its volume and can write to it, and warns about data that it does not serve or cannot keep.
     pub(super) fn check(&self, config: &BrokerConfig) -> Result<(), CliError> {
         let metadata_dir = resolve(&config.metadata_log_dir());
+
+        // A node that has run must still start, so that its records can be saved.
+        if !has_metadata_log(&metadata_dir) {
+            let data_dirs = if config.has_role(Role::Broker) { config.log_dirs() } else { vec![metadata_dir.clone()] };
+            self.refuse_unused_volume(&data_dirs)?;
+        }
+
         let used: BTreeSet<_> = config.log_dirs().iter().chain([&metadata_dir]).map(|dir| resolve(dir)).collect();
         for dir in self.with_data.iter().filter(|dir| !used.contains(&resolve(Path::new(dir)))) {
             warn!("not using the Kafka data in {dir}: set KAFKA_LOG_DIRS={dir} to serve it");
@@ -215,6 +223,27 @@ impl Volumes {
         Ok(())
     }
 
+    /// Fails if a lasting data volume is mounted, but none of the directories is on one.
+    fn refuse_unused_volume(&self, dirs: &[PathBuf]) -> Result<(), CliError> {
+        let Some(volume) = self.lasting_volume() else { return Ok(()) };
+        if dirs.iter().any(|dir| self.storage(dir) == Some(Storage::Volume)) {
+            return Ok(());
+        }
+
+        let dirs: Vec<String> = dirs.iter().map(|dir| dir.display().to_string()).collect();
+        let problem = format!(
+            "the volume at {volume} would stay unused, and the data in {} would be lost with the container",
+            dirs.join(",")
+        );
+        Err(CliError::failed(problem).with_hint(format!("{}; to run without it, remove the mount", self.advice())))
+    }
+
+    /// Returns the default directory on a volume that outlives the container, preferring a usable one.
+    fn lasting_volume(&self) -> Option<&'static str> {
+        let lasting = self.mounted_defaults().filter(|dir| self.storage(dir) == Some(Storage::Volume));
+        lasting.min_by_key(|dir| self.unusable.contains(dir))
+    }
+
     /// Returns a warning if a directory is not on a lasting volume.
     fn loss_warning(&self, dir: &Path) -> Option<String> {
         let lost_with = match self.storage(dir)? {
@@ -222,16 +251,19 @@ impl Volumes {
             Storage::Pod => "the pod",
             Storage::Temporary | Storage::Anonymous => "the container",
         };
-        let lasting = self.mounted_defaults().find(|volume| self.storage(volume) == Some(Storage::Volume));
-        let advice = match lasting {
+        Some(format!("the data in {} is lost with {lost_with}: {}", dir.display(), self.advice()))
+    }
+
+    /// Returns how to get the data onto a lasting volume.
+    fn advice(&self) -> String {
+        match self.lasting_volume() {
             Some(volume) if self.unusable.contains(&volume) => {
                 let user = rustix::process::geteuid().as_raw();
                 format!("let user {user} write to the volume at {volume}, and set KAFKA_LOG_DIRS to that path")
             }
             Some(volume) => format!("set KAFKA_LOG_DIRS={volume} to use the volume that is mounted there"),
             None => "mount a lasting volume there, or set KAFKA_LOG_DIRS to one".to_owned(),
-        };
-        Some(format!("the data in {} is lost with {lost_with}: {advice}", dir.display()))
+        }
     }
 }
 
@@ -327,15 +359,39 @@ mod tests {
     }
 
     #[test]
+    fn a_new_node_is_refused_only_beside_an_unused_data_volume() {
+        let check = |mounted: &[&str], dir: &str| {
+            container(mounted, &[]).refuse_unused_volume(&[dir.into()]).map_err(|error| error.lines().join("\n"))
+        };
+
+        for (point, dir, advice) in [
+            (CONFLUENT, APACHE_SINGLE_NODE, CONFLUENT),
+            ("/var/lib/kafka", CONFLUENT, BESIDE_CONFLUENT),
+            ("/bitnami", CONFLUENT, BITNAMI),
+        ] {
+            let error = check(&[point], dir).unwrap_err();
+            assert!(error.contains(&format!("KAFKA_LOG_DIRS={advice} ")), "{error}");
+        }
+
+        assert_eq!(check(&[], APACHE_SINGLE_NODE), Ok(()));
+        assert_eq!(check(&["/scripts", "/bitnami/kafka/config"], APACHE_SINGLE_NODE), Ok(()));
+        assert_eq!(check(&[CONFLUENT], "/var/lib/kafka/data/log"), Ok(()));
+        assert_eq!(check(&[CONFLUENT, "/data"], "/data/kafka"), Ok(()));
+    }
+
+    #[test]
     fn the_declared_volume_does_not_count_as_lasting() {
         let warning = container(&["/kafka/data"], &[]).loss_warning(Path::new(CONFLUENT)).unwrap();
         assert!(warning.contains("lost with the container"), "{warning}");
     }
 
     #[test]
-    fn a_volume_that_cannot_be_written_is_left_alone() {
-        let volumes = Volumes { unusable: vec![CONFLUENT], ..container(&[CONFLUENT], &[]) };
-        assert_eq!(choose(volumes, ROLES), Ok(Some(APACHE)));
+    fn a_volume_that_cannot_be_written_is_named() {
+        let volumes = || Volumes { unusable: vec![CONFLUENT], ..container(&[CONFLUENT], &[]) };
+        assert_eq!(choose(volumes(), ROLES), Ok(Some(APACHE)));
+
+        let error = volumes().refuse_unused_volume(&[APACHE.into()]).unwrap_err().lines().join("\n");
+        assert!(error.contains("write to the volume at /var/lib/kafka/data"), "{error}");
     }
 
     #[test]

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt as _;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::super::{Leadership, METADATA_TOPIC, MetadataDisk, QuorumError, QuorumSettings};
+use super::super::{Leadership, METADATA_TOPIC, MetadataDisk, QuorumError, QuorumSettings, catch_up};
 use super::ObserverKind;
 use super::controllers::ControllerChannels;
 use super::local_log::LocalLog;
@@ -77,6 +78,8 @@ pub(super) struct Follower {
     fetch_timeout: Duration,
     /// The time of the first rejection since a leader became known or last served a fetch.
     rejected_since: Option<Instant>,
+    /// The directory of the log, while it has the marker of `catch_up`.
+    marked_dir: Option<PathBuf>,
     controllers: watch::Sender<KnownControllers>,
     leadership: watch::Sender<Leadership>,
     disk: MetadataDisk,
@@ -139,6 +142,7 @@ impl Follower {
             channels: ControllerChannels::new(connector, bootstrap),
             fetch_timeout,
             rejected_since: None,
+            marked_dir: Some(settings.metadata_dir.join(METADATA_DIR)).filter(|dir| catch_up::is_marked(dir)),
             controllers: known,
             leadership,
             disk: disk.clone(),
@@ -331,6 +335,20 @@ impl Follower {
             }
             local_log.commit(high_watermark)?;
             if must_sync { local_log.sync() } else { Ok(()) }
+        })
+        .await?;
+        self.unmark_if_caught_up(high_watermark).await
+    }
+
+    /// Removes the marker before the next fetch, after which the leader may add this node and need its vote at once.
+    async fn unmark_if_caught_up(&mut self, leader_high_watermark: Offset) -> Result<(), FollowError> {
+        let own_high_watermark = *self.high_watermark.borrow();
+        let has_caught_up = leader_high_watermark > Offset::ZERO && own_high_watermark >= leader_high_watermark;
+        let Some(dir) = self.marked_dir.take_if(|_| has_caught_up) else { return Ok(()) };
+
+        self.with_local_log(move |local_log| {
+            local_log.sync()?;
+            catch_up::unmark(&dir)
         })
         .await
     }

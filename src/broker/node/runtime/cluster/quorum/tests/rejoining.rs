@@ -162,7 +162,12 @@ async fn an_append_that_waits_for_a_connection_is_dropped_when_its_voter_is_remo
         let channels = Arc::new(QuorumChannels::new("cluster", BrokerId(1), connector));
         channels.update(std::slice::from_ref(&target));
 
-        let mut peers = Peers { channels, pre_votes: Arc::default(), election_timeout: Duration::from_mins(1) };
+        let mut peers = Peers {
+            channels,
+            pre_votes: Arc::default(),
+            catch_up: Arc::default(),
+            election_timeout: Duration::from_mins(1),
+        };
         let mut peer = peers.new_client(2, &Member::new(&target)).await;
         let vote = Vote::new_committed(1, 1);
         let request = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
