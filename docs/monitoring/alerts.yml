@@ -46,6 +46,19 @@ groups:
         annotations:
           summary: "A log directory on {{ $labels.instance }} is offline"
           next: logbus brokers log-dirs
+      - alert: WritesStalled
+        expr: logbus_log_dir_oldest_write_age_seconds > 30
+        labels: {severity: critical}
+        annotations:
+          summary: "A write to {{ $labels.dir }} on {{ $labels.instance }} has been waiting for {{ $value | humanizeDuration }}"
+          next: logbus brokers log-dirs
+      - alert: BrokerDemoted
+        expr: max(logbus_demoted_brokers) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Brokers that are demoted for being far slower than their peers: {{ $value }}"
+          next: logbus health
       - alert: RecordsLost
         expr: logbus_log_lost_records > 0
         labels: {severity: critical}

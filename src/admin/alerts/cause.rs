@@ -32,6 +32,8 @@ pub(crate) fn continues((alert, alert_severity): Rated<'_>, (found, found_severi
             (Kind::GroupStalled, Kind::GroupStalled) | (Kind::ConnectorFailed, Kind::ConnectorFailed) => true,
             // A broker that has returned must still catch up.
             (Kind::BrokerDown | Kind::LogDirOffline | Kind::ReplicationBlocked, Kind::ReplicasLagging) => true,
+            // A slow broker has been demoted.
+            (Kind::SlowBroker, Kind::ReplicasLagging) => true,
             // A survey has found out why the broker is unreachable.
             (Kind::BrokerDown, Kind::WrongAddress) => true,
             (Kind::EndOffsetRewound, Kind::RecordsLost) => true,

@@ -30,6 +30,9 @@ pub(super) fn collect(broker: &Broker, activity: &NodeActivity, page: &mut Page)
         page.add(&metrics::SLOW_WRITES, &[("dir", &dir)], slow.count as f64);
         page.add(&metrics::SLOW_WRITE_TIME, &[("dir", &dir)], slow.time.as_secs_f64());
     }
+    for (dir, age) in &activity.oldest_writes {
+        page.add(&metrics::OLDEST_WRITE_AGE, &[("dir", &dir.display().to_string())], age.as_secs_f64());
+    }
 
     let quorum = &activity.quorum;
     page.add(&metrics::QUORUM_VOTE, &[], f64::from(quorum.vote.unwrap_or(BrokerId::NONE).get()));

@@ -21,6 +21,7 @@ use logbus_broker::runtime::monitoring::durations::DurationsSnapshot;
 use logbus_broker::runtime::monitoring::metrics::MetricsSnapshot;
 use logbus_broker::runtime::monitoring::request_times::RequestTimesSnapshot;
 use logbus_broker::runtime::partitions::partition::Traffic;
+use logbus_model::format;
 use logbus_wire::api::ApiKey;
 
 /// A metrics source for a broker's counters, its partitions and its view of the cluster.
@@ -56,6 +57,17 @@ impl MetricsSource for BrokerMetrics {
 
     fn groups(&self) -> Vec<String> {
         self.broker.groups.list().unwrap_or_default().into_iter().map(|group| group.group.to_string()).collect()
+    }
+
+    fn unready_reason(&self) -> Option<String> {
+        let id = self.broker.id;
+        if let Some(dir) = self.broker.replicas.stalled_dirs().first() {
+            let wait = format::millis(dir.wait_ms);
+            return Some(format!("a write to {} on broker {id} has been waiting for {wait}", dir.path));
+        }
+
+        let is_demoted = self.broker.metadata.peek().broker(id).is_some_and(|broker| broker.demotion.is_some());
+        is_demoted.then(|| format!("broker {id} is demoted, because it was far slower than its peers"))
     }
 
     fn broker_id(&self) -> Option<i32> {

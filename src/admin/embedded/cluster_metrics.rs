@@ -26,6 +26,7 @@ pub(super) fn collect(broker: &Broker, elections: &ElectionCounts, page: &mut Pa
         (&metrics::GLOBAL_PARTITIONS, image.partition_count() as f64),
         (&metrics::ACTIVE_BROKERS, active.len() as f64),
         (&metrics::FENCED_BROKERS, inactive.len() as f64),
+        (&metrics::DEMOTED_BROKERS, active.iter().filter(|b| b.demotion.is_some()).count() as f64),
         (&metrics::METADATA_OFFSET, image.offset().get() as f64),
         (&metrics::ELECTIONS, elections.all.load(Ordering::Relaxed) as f64),
         (&metrics::UNCLEAN_ELECTIONS, elections.unclean.load(Ordering::Relaxed) as f64),

@@ -74,6 +74,7 @@ fn severity_in(reading: &Reading, finding: &Finding) -> Option<Severity> {
         CheckId::Tombstones => has_effects.then_some(Severity::Warn),
         // The partition checks fail for any damage that a fenced broker causes.
         CheckId::FencedBrokers => is_listed.then_some(Severity::Warn),
+        CheckId::SlowBrokers if finding.is_demotion() => reading.is_above_limit().then_some(Severity::Warn),
         CheckId::RebalanceLoops => (finding.id.kind == Kind::GroupRebalancing).then_some(Severity::Warn),
         // A forecast says nothing about whether the group keeps up now.
         CheckId::Groups if finding.id.kind == Kind::UnreadExpiring => None,

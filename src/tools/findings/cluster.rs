@@ -2,6 +2,7 @@
 //! its cause, so that one dead broker is one finding.
 
 mod brokers;
+pub(crate) mod demotion;
 mod partitions;
 pub mod replication;
 mod storage;

@@ -139,7 +139,8 @@ impl Snapshot {
 /// Returns whether a finding of the latest poll replaces one of the survey, which is older.
 fn supersedes(polled: &Finding, surveyed: &Finding) -> bool {
     let has_stopped = polled.id.kind == Kind::BrokerDown && surveyed.id.kind == Kind::WrongAddress;
-    polled.id.subject == surveyed.id.subject && (polled.id.kind == surveyed.id.kind || has_stopped)
+    let is_demoted = polled.is_demotion() && surveyed.id.kind == Kind::SlowBroker;
+    polled.id.subject == surveyed.id.subject && (polled.id.kind == surveyed.id.kind || has_stopped || is_demoted)
 }
 
 fn groups_hidden() -> Finding {

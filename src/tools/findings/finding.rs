@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::Replication;
+use crate::cluster::{Replication, replication};
 use crate::diagnosis::{BlockedProducer, SlowBroker, TopicStorage, WrongAddress};
 use crate::forecasts::{ExpiringBacklog, FillingDisk};
 use crate::group::{Overlap, Reason};
@@ -93,6 +93,11 @@ impl Finding {
     /// Returns whether it is about a broker that is down, and not only unreachable from this machine.
     pub fn is_broker_down(&self) -> bool {
         matches!(self.evidence, Evidence::Broker { state, .. } if state != Outage::UnreachableFromHere)
+    }
+
+    /// Returns whether it is about the out-of-sync replicas of a demoted broker.
+    pub const fn is_demotion(&self) -> bool {
+        matches!(self.evidence, Evidence::Replication(Replication { reason: replication::Reason::Demoted, .. }))
     }
 
     /// Returns the effects on partitions, if it is about a broker, a disk or partitions.

@@ -62,8 +62,10 @@ kinds! {
     ReplicasLagging = "replicas-lagging" in UnderReplicated,
     /// The followers of a running leader cannot fetch from it.
     ReplicationBlocked = "replication-blocked" in UnderReplicated,
-    /// A broker stores records so slowly that producers wait for it.
+    /// A broker stores records so slowly that producers wait for it, or not at all.
     SlowBroker = "slow-broker" in SlowBrokers,
+    /// Requests have been waiting for a broker's request memory for seconds.
+    RequestMemoryExhausted = "request-memory-exhausted" in SlowBrokers,
     /// A test record could not be written and read through some brokers.
     ProbeFailed = "probe-failed" in Probe,
     /// A client's writes keep being refused.
@@ -263,6 +265,7 @@ impl Kind {
         matches!(self, Kind::WrongAddress | Kind::SlowBroker | Kind::ProducerRefused | Kind::ProducerThrottled)
             || matches!(self, Kind::CompactionStalled | Kind::RetentionOverdue | Kind::RetentionPremature)
             || matches!(self, Kind::ProducerIdsGrowing | Kind::InternalTopicAtRisk | Kind::ProbeFailed)
+            || matches!(self, Kind::RequestMemoryExhausted)
     }
 
     /// Returns whether findings of this kind come from the poll of the tiered topics.

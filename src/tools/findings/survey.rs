@@ -168,7 +168,12 @@ impl Survey {
                 self.readings.push(reading);
                 continue;
             };
-            self.findings.retain(|finding| finding.check() != Some(reading.check));
+            // A value that is only shown refutes no finding.
+            let is_listed = |finding: &Finding| finding.check() == Some(reading.check);
+            if reading.is_exempt && self.findings.iter().any(is_listed) {
+                continue;
+            }
+            self.findings.retain(|finding| !is_listed(finding));
             *own = reading;
         }
         self.findings.extend(diagnosis.findings);

@@ -68,6 +68,8 @@ pub enum OutOfSyncReason {
     OfflineDir,
     /// The broker is live and should be fetching.
     Lagging,
+    /// The broker fetches, but stays out because it was far slower than its peers. Only a diagnosis finds that.
+    Demoted,
 }
 
 /// The state of the cluster's brokers.

@@ -6,6 +6,7 @@
 
 mod brokers;
 mod clients;
+mod delays;
 mod measurements;
 mod readers;
 mod reports;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 pub use self::brokers::{BrokerLoad, BrokerLoads};
 pub use self::clients::{Client, ClientKind, Clients, Filter, LeftOut, TopicTraffic, Totals, Traffic};
+pub use self::delays::{DelayedDir, Demotion, DemotionCause};
 pub use self::measurements::Measurements;
 pub use self::readers::RecentReaders;
 use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
@@ -21,6 +23,8 @@ use logbus_client::{ClientError, Cluster, Metadata, Topics};
 
 /// Timeout of each step for a view that refreshes by itself.
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of each step for what only explains another result.
+const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between the two samples of an estimate, for such a view.
 const POLL_SAMPLE: Duration = Duration::from_secs(2);
 
@@ -41,6 +45,11 @@ impl LoadSource {
     /// Creates a source for a view that refreshes by itself.
     pub fn for_polling(cluster: &Cluster) -> LoadSource {
         LoadSource::new(&cluster.for_polling(), POLL_TIMEOUT, POLL_SAMPLE)
+    }
+
+    /// Creates a source for what only explains another result, so that a broker that hangs hardly delays that.
+    pub fn for_hints(cluster: &Cluster) -> LoadSource {
+        LoadSource::new(cluster, cluster.extend_for_latency(HINT_TIMEOUT), Duration::ZERO)
     }
 
     /// Runs one step with the timeout. `what` names its request.

@@ -123,8 +123,10 @@ metrics! {
     REQUEST_MEMORY_LIMIT Gauge "logbus_request_memory_limit_bytes" "Size of a pool of request memory.";
     REQUEST_MEMORY_USED Gauge "logbus_request_memory_used_bytes" "Memory that requests hold in a pool.";
     REQUEST_MEMORY_WAITS Counter "logbus_request_memory_waits_total" "Requests that had to wait, because their pool of request memory was exhausted.";
-    SLOW_WRITES Counter "logbus_log_dir_slow_writes_total" "Appends to a log directory that took 100 ms or longer.";
-    SLOW_WRITE_TIME Counter "logbus_log_dir_slow_write_seconds_total" "Time that the slow appends to a log directory took.";
+    SLOW_WRITES Counter "logbus_log_dir_slow_writes_total" "Appends to a log directory, and syncs that acknowledgements wait for, that took 100 ms or longer.";
+    SLOW_WRITE_TIME Counter "logbus_log_dir_slow_write_seconds_total" "Time that the slow writes to a log directory took.";
+    OLDEST_WRITE_AGE Gauge "logbus_log_dir_oldest_write_age_seconds" "Age of the oldest append, sync or test write in a directory that has not completed, or 0.";
+    DEMOTED_BROKERS Gauge "logbus_demoted_brokers" "Brokers that have given up leaderships and ISRs, because they are far slower than their peers.";
     QUORUM_VOTE Gauge "kafka_server_raftmetrics_current_vote" "Node id that this node voted for in the current epoch, or -1 if it has cast no such vote since it started.";
     QUORUM_APPEND_RATE Gauge "kafka_server_raftmetrics_append_records_rate" "Metadata records per second that this node appended as the leader, over the last one to two minutes.";
     QUORUM_FETCH_RATE Gauge "kafka_server_raftmetrics_fetch_records_rate" "Metadata records per second that this node received from the leader, over the last one to two minutes.";

@@ -16,6 +16,11 @@ pub trait MetricsSource: Send + Sync {
         Vec::new()
     }
 
+    /// Returns why the local broker cannot serve clients well, although it responds.
+    fn unready_reason(&self) -> Option<String> {
+        None
+    }
+
     /// Returns the `node.id` of the local broker.
     fn broker_id(&self) -> Option<i32> {
         None

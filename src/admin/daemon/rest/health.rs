@@ -49,19 +49,23 @@ pub(crate) async fn healthz() -> Json<Health> {
     OK
 }
 
-/// Checks that the process is ready. In a broker, this means that its listener responds and there is an active
-/// controller. `logbus admin` is ready even while its clusters are down.
+/// Checks that the process is ready. In a broker, this means that its listener responds, its writes complete, it is
+/// not demoted, and there is an active controller. `logbus admin` is ready even while its clusters are down.
 #[cfg_attr(test, utoipa::path(get, path = "/readyz", tag = "Health", responses(
     (status = 200, body = Health), (status = 503, body = ErrorBody))))]
 pub(crate) async fn readyz(State(daemon): State<Daemon>) -> ApiResult<Json<Health>> {
     // A daemon that runs on its own is needed most while a cluster is down.
-    let ([managed], Some(_)) = (daemon.clusters(), &daemon.config().node_metrics) else { return Ok(OK) };
+    let ([managed], Some(node)) = (daemon.clusters(), &daemon.config().node_metrics) else { return Ok(OK) };
     // Probes do not authenticate, and the reason may reveal broker addresses.
     let shows_reason = !daemon.requires_credentials();
     let unready = |reason: &str| {
         let text = if shows_reason { format!("not ready: {reason}") } else { "not ready".to_owned() };
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, 503, text)
     };
+
+    if let Some(reason) = node.unready_reason() {
+        return Err(unready(&reason));
+    }
     match tokio::time::timeout(READY_TIMEOUT, Evidence::leader_now(&managed.config.client)).await {
         Err(_) => Err(unready(&format!("no active controller responded within {} s", READY_TIMEOUT.as_secs()))),
         Ok(Err(e)) => Err(unready(&e.to_string())),

@@ -71,6 +71,33 @@ message! {
         slow_dirs: Option<Vec<SlowDir>> [0+; null 0+; tag 10001 0+],
         // Null if the broker is too old to report them.
         certificates: Option<Vec<ListenerCertificate>> [0+; null 0+; tag 10002 0+],
+        stalled_dirs: Vec<StalledDir> [0+; tag 10003 0+],
+        // Those of all brokers, as this broker's metadata has them.
+        demotions: Vec<BrokerDemotion> [0+; tag 10004 0+],
+        exhausted_pools: Vec<ExhaustedPool> [0+; tag 10005 0+],
+    }
+    // A log or metadata directory in which writes wait and none completes.
+    StalledDir {
+        path: String,
+        // The age of its oldest waiting write.
+        wait_ms: i64,
+    }
+    // A broker that has given up leaderships and ISRs, because it is far slower than its peers.
+    BrokerDemotion {
+        broker_id: i32,
+        // 1 for a slow disk, 2 for a disk that hangs, and 3 if it responds late.
+        cause: i8,
+        // The log directories that it is limited to. Only the demoted broker knows their paths.
+        dirs: Vec<String>,
+        delay_ms: i32,
+        peer_delay_ms: i32,
+    }
+    // A pool of request memory that requests are waiting for.
+    ExhaustedPool {
+        name: String,
+        limit_bytes: i64,
+        // The time that the oldest of them has waited.
+        wait_ms: i64,
     }
     // The certificate of one TLS listener.
     ListenerCertificate {
@@ -113,7 +140,7 @@ message! {
         throttled_ms: i64,
         remaining_ms: i64,
     }
-    // The appends to a log directory since they became slow.
+    // The appends to a log directory, or its syncs, since they became slow.
     SlowDir {
         path: String,
         writes: i64,
@@ -122,6 +149,7 @@ message! {
         // The time since the first and since the last slow write.
         age_ms: i64,
         idle_ms: i64,
+        are_syncs: bool [0+; tag 10000 0+],
     }
     ClientLoad {
         principal: String,

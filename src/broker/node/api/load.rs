@@ -14,7 +14,9 @@ use logbus_credentials::Certificate;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{BrokerId, ErrorCode};
 use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
-use logbus_wire::messages::describe_load::{DescribeLoadRequest, DescribeLoadResponse, ListenerCertificate};
+use logbus_wire::messages::describe_load::{
+    BrokerDemotion, DescribeLoadRequest, DescribeLoadResponse, ExhaustedPool, ListenerCertificate,
+};
 
 /// Handles DescribeCluster. The load needs Describe on the cluster, and replaces the list of brokers.
 pub(super) async fn describe(broker: Arc<Broker>, call: Call, request: DescribeLoadRequest) -> DescribeLoadResponse {
@@ -35,12 +37,42 @@ pub(super) async fn describe(broker: Arc<Broker>, call: Call, request: DescribeL
         client.has_other_topics |= client.topics.len() < count;
     }
     load.slow_dirs = Some(broker.replicas.slow_dirs());
+    load.stalled_dirs = broker.replicas.stalled_dirs();
+    load.demotions = demotions(&broker);
+    load.exhausted_pools = exhausted_pools(&broker);
     load.certificates = Some(certificates(&broker));
     if request.include_blocked_clients {
         load.blocked_clients = Some(blocked_clients::describe(&broker, &permissions));
     }
 
     DescribeLoadResponse { cluster_id: broker.cluster_id.clone(), load: Some(load), ..Default::default() }
+}
+
+/// Returns the demotions of all brokers, so that tools need no response from a sick one.
+fn demotions(broker: &Broker) -> Vec<BrokerDemotion> {
+    let mut all = Vec::new();
+    for registration in broker.metadata.peek().brokers() {
+        let Some(demotion) = registration.demotion.as_ref().filter(|_| !registration.fenced) else { continue };
+        let own_dirs = broker.replicas.dirs().iter().filter(|dir| demotion.dirs.contains(&dir.id()));
+        all.push(BrokerDemotion {
+            broker_id: registration.id.get(),
+            cause: demotion.cause.code(),
+            dirs: own_dirs.map(|dir| dir.path().display().to_string()).collect(),
+            delay_ms: demotion.delay_ms,
+            peer_delay_ms: demotion.peer_delay_ms,
+        });
+    }
+    all
+}
+
+fn exhausted_pools(broker: &Broker) -> Vec<ExhaustedPool> {
+    let mut exhausted = Vec::new();
+    for pool in broker.metrics.memory_pools.lock().iter() {
+        let Some(wait) = pool.longest_wait() else { continue };
+        let name = pool.name().to_owned();
+        exhausted.push(ExhaustedPool { name, limit_bytes: pool.limit() as i64, wait_ms: wait.as_millis() as i64 });
+    }
+    exhausted
 }
 
 /// Returns the certificates of this node's TLS listeners, and those that it has read from dedicated controllers.

@@ -14,4 +14,5 @@ pub(crate) mod pending_maintenance;
 pub(super) mod set_aside;
 pub(crate) mod storage_notices;
 pub mod tiering;
+pub(crate) mod write_times;
 pub(super) mod writeback;

@@ -58,8 +58,12 @@ impl NodeHealth {
         let status =
             self.readiness.lock().as_mut()?.poll(&self.metadata.image(), has_controller, TimestampMs::steady());
 
-        let is_withdrawn = self.replicas.upgrade().is_some_and(|replicas| *replicas.withdrawn().borrow());
-        Some(if is_withdrawn { NodeStatus::Fenced } else { status })
+        let Some(replicas) = self.replicas.upgrade() else { return Some(status) };
+        if *replicas.withdrawn().borrow() {
+            return Some(NodeStatus::Fenced);
+        }
+        let is_stalled = status == NodeStatus::Ready && !replicas.stalled_dirs().is_empty();
+        Some(if is_stalled { NodeStatus::Stalled } else { status })
     }
 
     /// Records a fatal error, unless there was an earlier one.

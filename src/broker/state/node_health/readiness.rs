@@ -20,6 +20,10 @@ pub enum NodeStatus {
     NoController,
     /// The controller has fenced the broker.
     Fenced,
+    /// The broker is demoted, so its partitions cannot spare another one.
+    Demoted,
+    /// Writes to one of its directories wait, and none completes.
+    Stalled,
     /// The broker was unregistered, or another process took its ID. Only a restart registers it again.
     Unregistered,
 }
@@ -55,6 +59,10 @@ impl Readiness {
             self.has_caught_up = false;
             return NodeStatus::Fenced;
         }
+        if broker.demotion.is_some() {
+            self.has_caught_up = false;
+            return NodeStatus::Demoted;
+        }
         if !self.has_caught_up {
             let partitions = image.topics().flat_map(|topic| topic.partitions.iter());
             let replicas = partitions.filter(|partition| must_rejoin_isr(partition, id)).count();
@@ -79,9 +87,12 @@ fn must_rejoin_isr(partition: &PartitionImage, id: BrokerId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::MetadataChanges;
+    use crate::metadata::{DemotionCause, MetadataChanges};
     use logbus_model::Uuid;
-    use logbus_wire::records::metadata::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord};
+    use logbus_wire::records::metadata::{
+        BrokerDemotion, BrokerRegistrationChangeRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord,
+        TopicRecord,
+    };
 
     /// Returns an image with broker 1 in epoch 7, and one partition on brokers 1 and 2.
     fn image(fenced: bool, leader: i32, isr: &[i32], adding: &[i32]) -> MetadataImage {
@@ -118,6 +129,20 @@ mod tests {
         assert_eq!(poll(false, &[2]), NodeStatus::Ready);
         assert_eq!(poll(true, &[2]), NodeStatus::Fenced);
         assert_eq!(poll(false, &[2]), NodeStatus::CatchingUp { replicas: 1 });
+    }
+
+    #[test]
+    fn a_demoted_broker_is_ready_again_once_it_has_rejoined_the_isr() {
+        let mut readiness = Readiness::new(Some((BrokerId(1), 7)));
+        let mut poll = |image: &MetadataImage| readiness.poll(image, true, TimestampMs(0));
+        let demotion = Some(BrokerDemotion { cause: DemotionCause::SlowDisk.code(), ..Default::default() });
+        let record = BrokerRegistrationChangeRecord { broker_id: 1, broker_epoch: 7, demotion, ..Default::default() };
+        let mut demoted = image(false, 2, &[2], &[]);
+        demoted.apply(&record.into(), &mut MetadataChanges::default()).unwrap();
+
+        assert_eq!(poll(&image(false, 2, &[2, 1], &[])), NodeStatus::Ready);
+        assert_eq!(poll(&demoted), NodeStatus::Demoted);
+        assert_eq!(poll(&image(false, 2, &[2], &[])), NodeStatus::CatchingUp { replicas: 1 });
     }
 
     #[test]

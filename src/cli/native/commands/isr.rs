@@ -14,7 +14,7 @@ use logbus_cli_common::terminal::cell;
 use logbus_client::shortfall::Shortfall;
 use logbus_client::{Cluster, Visibility};
 use logbus_findings::cluster::{Investigation, UnhealthyPartition, replication};
-use logbus_findings::{Evidence, Finding, Kind, fetch_notices};
+use logbus_findings::{Evidence, Finding, Kind, Subject, fetch_notices};
 use logbus_model::{SortRows as _, TimestampMs, plural};
 use logbus_ops::OpsError;
 use logbus_ops::health::replication::{LaggingReplica, inspect as inspect_replication};
@@ -131,10 +131,15 @@ impl Inspection {
 /// Inspects the given topics, or all that the principal may describe.
 async fn inspect(cluster: &Cluster, topics: Option<&[String]>) -> Result<Inspection, OpsError> {
     let mut shortfalls = Vec::new();
-    let replicas = isr::out_of_sync(cluster, topics).await?.report_to(&mut shortfalls);
+    let mut replicas = isr::out_of_sync(cluster, topics).await?.report_to(&mut shortfalls);
     let visibility = if topics.is_none() { cluster.visibility().await? } else { Visibility::COMPLETE };
 
     let findings = diagnose(cluster, &replicas).await;
+    let is_demoted = |id| findings.iter().any(|found| found.is_demotion() && found.id.subject == Subject::Broker(id));
+    for row in replicas.iter_mut().filter(|row| should_fetch(row) && is_demoted(row.replica)) {
+        row.why = OutOfSyncReason::Demoted;
+    }
+
     let remote_segment_note = explain_unreadable_segments(cluster, &replicas).await;
     Ok(Inspection { replicas, visibility, findings, remote_segment_note, shortfalls })
 }
@@ -273,7 +278,9 @@ fn table(inspection: &Inspection, style: Style) -> Table {
 
 /// Returns whether a replica has a running broker, a leader and free space.
 fn should_fetch(row: &OutOfSync) -> bool {
-    row.why == OutOfSyncReason::Lagging && row.leader.is_some() && row.full_disk.is_none()
+    matches!(row.why, OutOfSyncReason::Lagging | OutOfSyncReason::Demoted)
+        && row.leader.is_some()
+        && row.full_disk.is_none()
 }
 
 /// Returns whether a live replica has no leader to fetch from.
@@ -291,6 +298,7 @@ fn reason(row: &OutOfSync, style: Style) -> String {
             format!("broker {id} is fenced: it is starting, stopping or not sending heartbeats{heartbeat}")
         }
         OutOfSyncReason::OfflineDir => format!("a log directory of broker {id} is offline"),
+        OutOfSyncReason::Demoted => format!("broker {id} is demoted"),
         OutOfSyncReason::Lagging if waits_for_leader(row) => {
             format!("broker {id} is up, but the partition has no leader")
         }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::{Investigation, UnhealthyPartition, effects};
+use super::{Investigation, UnhealthyPartition, demotion, effects};
 use crate::reading::abbreviated_list;
 use crate::{Evidence, Finding, Impact, Kind, Severity, Subject};
 use logbus_model::{CollectRows as _, SuggestedCommand, format};
@@ -36,6 +36,8 @@ pub struct Replication {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reason {
+    /// Their broker stays out of the ISRs, because it was far slower than its peers.
+    Demoted,
     /// Their end offsets do not advance.
     NotFetching,
     /// A replication throttle applies to them.
@@ -53,9 +55,15 @@ pub fn evaluate(partitions: &[UnhealthyPartition], investigation: &Investigation
     let mut by_leader: BTreeMap<i32, Attributed> = BTreeMap::new();
     let mut by_follower: BTreeMap<i32, Attributed> = BTreeMap::new();
     for partition in partitions {
-        match partition.leader.filter(|leader| blocked.contains(leader)) {
-            Some(leader) => by_leader.entry(leader).or_default().add(partition, &partition.out),
-            None => partition.out.iter().for_each(|id| by_follower.entry(*id).or_default().add(partition, &[*id])),
+        let blocked_leader = partition.leader.filter(|leader| blocked.contains(leader));
+        let is_cut_off = |id: &i32| blocked_leader.is_some() && investigation.replication.demotion(*id).is_none();
+        let (cut_off, others): (Vec<i32>, Vec<i32>) = partition.out.iter().copied().partition(is_cut_off);
+
+        if let Some(leader) = blocked_leader.filter(|_| !cut_off.is_empty()) {
+            by_leader.entry(leader).or_default().add(partition, &cut_off);
+        }
+        for id in others {
+            by_follower.entry(id).or_default().add(partition, &[id]);
         }
     }
 
@@ -82,7 +90,8 @@ fn blocked_leaders(partitions: &[UnhealthyPartition], investigation: &Investigat
     let mut isolation: BTreeMap<i32, isize> = BTreeMap::new();
     for partition in partitions {
         let Some(leader) = partition.leader else { continue };
-        links.extend(partition.out.iter().map(|follower| (leader, *follower)));
+        let followers = partition.out.iter().filter(|id| investigation.replication.demotion(**id).is_none());
+        links.extend(followers.map(|follower| (leader, *follower)));
         *isolation.entry(leader).or_default() += if partition.in_sync > 1 { -1 } else { 1 };
     }
 
@@ -172,6 +181,11 @@ fn blocked_leader(leader: i32, attributed: &Attributed, investigation: &Investig
 }
 
 fn lagging_follower(follower: i32, attributed: &Attributed, investigation: &Investigation) -> Finding {
+    if let Some(demoted) = investigation.replication.demotion(follower) {
+        let cause = demotion::cause(demoted);
+        return attributed.finding(Kind::ReplicasLagging, follower, Reason::Demoted, cause, demotion::next(demoted));
+    }
+
     let reason_at = |leader: &i32| reason_of(*leader, follower, investigation);
     let reason = attributed.leaders.iter().map(reason_at).min().unwrap_or(Reason::Unknown);
     let leaders = attributed.leaders.iter().copied().filter(|leader| reason_at(leader) == reason).to_set();

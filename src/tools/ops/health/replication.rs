@@ -10,6 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::load::{Demotion, LoadSource};
 use crate::replica_offsets::ReplicaOffsets;
 use logbus_client::{At, Cluster, Metadata, OffsetAt, Topics};
 use logbus_model::CollectRows as _;
@@ -41,6 +42,8 @@ pub struct Replication {
     pub listeners: Vec<Listener>,
     /// Whether partitions are being reassigned, so that a throttle has a purpose.
     pub is_reassigning: bool,
+    /// The demoted brokers.
+    pub demotions: Vec<Demotion>,
 }
 
 /// The replication from one leader to one follower.
@@ -86,6 +89,11 @@ impl Replication {
         self.links.iter().find(|link| link.leader == leader && link.follower == follower)
     }
 
+    /// Returns the demotion of a broker, if it has one.
+    pub fn demotion(&self, broker: i32) -> Option<&Demotion> {
+        self.demotions.iter().find(|demotion| demotion.broker == broker)
+    }
+
     /// Returns a leader's replication listener, if it is known.
     pub fn listener(&self, leader: i32) -> Option<&Listener> {
         self.listeners.iter().find(|listener| listener.broker == leader)
@@ -104,9 +112,10 @@ pub async fn inspect(
     }
 
     let limit = cluster.extend_for_latency(TIMEOUT);
-    let (advancing, described) = tokio::join!(
+    let (advancing, described, demotions) = tokio::join!(
         timeout(limit + STALL_TIME, watch_progress(cluster, lagging, silent)),
-        timeout(limit, configs::Configs::read(cluster, lagging, silent))
+        timeout(limit, configs::Configs::read(cluster, lagging, silent)),
+        Box::pin(demotions(cluster, lagging, silent))
     );
     let advancing = advancing.unwrap_or_default();
     let configs = described.unwrap_or_default();
@@ -125,7 +134,13 @@ pub async fn inspect(
 
     let blocked = links.iter().filter(|link| link.is_advancing == Some(false)).map(|link| link.leader).to_set();
     let listeners = configs.listeners(cluster, blocked).await;
-    Replication { links, listeners, is_reassigning }
+    Replication { links, listeners, is_reassigning, demotions }
+}
+
+async fn demotions(cluster: &Cluster, lagging: &[LaggingReplica], silent: &[i32]) -> Vec<Demotion> {
+    let involved = lagging.iter().flat_map(|replica| [replica.leader, replica.follower]);
+    let brokers = Vec::from_iter(involved.filter(|id| !silent.contains(id)).to_set());
+    LoadSource::for_hints(cluster).measurements(&brokers, false).await.demotions()
 }
 
 /// Returns whether each pair of a leader and a follower advances. It ends as soon as all of them have.

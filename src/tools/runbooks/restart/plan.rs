@@ -14,6 +14,7 @@ pub(super) struct Node {
     pub is_dedicated_controller: bool,
     pub is_active_controller: bool,
     pub is_down: bool,
+    pub is_demoted: bool,
     pub has_replicas: bool,
 }
 
@@ -53,8 +54,8 @@ pub(super) fn select(nodes: &[Node], ids: &[i32], warnings: &mut Vec<Warning>) -
     Ok(selected.into_iter().map(|id| Step { id, port: -1, ..Step::default() }).collect())
 }
 
-/// Updates the remaining steps and sorts them. Nodes that are down go first, because they block the others. Dedicated
-/// controllers follow the brokers. The active controller goes last, so that it moves only once.
+/// Updates the remaining steps and sorts them. Nodes that are down or demoted go first, because they block the others.
+/// Dedicated controllers follow the brokers. The active controller goes last, so that it moves only once.
 pub(super) fn order(steps: &mut [Step], nodes: &[Node]) {
     for step in steps.iter_mut().filter(|step| step.state != State::Restarted) {
         let Ok(node) = find(nodes, step.id) else { continue };
@@ -65,13 +66,15 @@ pub(super) fn order(steps: &mut [Step], nodes: &[Node]) {
     }
 
     let is_dedicated = |step: &Step| find(nodes, step.id).is_ok_and(|node| node.is_dedicated_controller);
+    let is_demoted = |step: &Step| find(nodes, step.id).is_ok_and(|node| node.is_demoted);
     steps.sort_rows_by_key(|step| match step.state {
         State::Restarted => 0,
         State::Unfinished => 1,
         State::Pending if step.down => 2,
-        State::Pending if step.active_controller => 5,
-        State::Pending if is_dedicated(step) => 4,
-        State::Pending => 3,
+        State::Pending if is_demoted(step) => 3,
+        State::Pending if step.active_controller => 6,
+        State::Pending if is_dedicated(step) => 5,
+        State::Pending => 4,
     });
 }
 
@@ -104,6 +107,16 @@ mod tests {
 
     fn ids(steps: &[Step]) -> Vec<i32> {
         steps.iter().map(|step| step.id).collect()
+    }
+
+    #[test]
+    fn a_demoted_broker_goes_before_those_that_it_blocks() {
+        let mut nodes = nodes();
+        nodes[2].is_demoted = true;
+        let mut steps = select(&nodes, &[], &mut Vec::new()).unwrap();
+
+        order(&mut steps, &nodes);
+        assert_eq!(ids(&steps), [3, 1, 2, 4]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use logbus_client::{Cluster, ErrorKind, Metadata, Topics};
 use logbus_model::SortRows as _;
 use logbus_ops::cluster::{listed_brokers, unlisted_brokers};
 use logbus_ops::evidence::Evidence;
+use logbus_ops::load::{Demotion, LoadSource};
 use logbus_ops::quorum::Quorum;
 use logbus_ops::restart::{self, Blocker, MAX_VOTER_FETCH_AGE_MS};
 
@@ -41,7 +42,9 @@ impl Survey {
         if let Some(quorum) = &quorum {
             nodes.extend(dedicated_controllers(quorum, &nodes));
         }
+        let demotions = demotions(cluster, &metadata, &evidence).await;
         for node in &mut nodes {
+            node.is_demoted = demotions.iter().any(|demotion| demotion.broker == node.id);
             node.has_replicas = holders.contains(&node.id);
             node.is_active_controller = evidence.controller == Some(node.id);
             // Without a controller, the metadata is stale, and only a closed port shows that a broker is down.
@@ -91,6 +94,18 @@ impl Survey {
         );
         Err(Failure::new(Cause::InvalidNode, format!("cannot observe a restart of controller {id}: {why}"), hint))
     }
+}
+
+/// Returns the demotions, if one can have taken a running broker out of an ISR.
+async fn demotions(cluster: &Cluster, metadata: &Metadata, evidence: &Evidence) -> Vec<Demotion> {
+    let mut partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
+    if partitions.all(|partition| partition.isr.len() == partition.replicas.len()) {
+        return Vec::new();
+    }
+
+    let responding = metadata.brokers.keys().copied().filter(|id| evidence.silent().all(|silent| silent != *id));
+    let responding = Vec::from_iter(responding);
+    LoadSource::for_hints(cluster).measurements(&responding, false).await.demotions()
 }
 
 fn dedicated_controllers(quorum: &Quorum, brokers: &[Node]) -> Vec<Node> {

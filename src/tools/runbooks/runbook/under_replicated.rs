@@ -78,7 +78,9 @@ impl UnderReplicated {
             (Evidence::Disk { .. } | Evidence::LogDirs { .. }, _) => {
                 run.suggest(&format!("fix the disk of broker {id}"), &SuggestedCommand::new("runbook disk-full"));
             }
-            (Evidence::Replication(replication), _) if replication.reason == Reason::NotFetching => {
+            (Evidence::Replication(replication), _)
+                if matches!(replication.reason, Reason::NotFetching | Reason::Demoted) =>
+            {
                 run.next(&cause.next);
             }
             _ => return Ok(true),

@@ -80,6 +80,7 @@ incidents! {
         CertificateExpiring in CLUSTER => brokers::a_certificate_has_five_days_left,
 
         SlowBroker in CLUSTER => producers::one_disk_is_slow,
+        RequestMemoryExhausted in CLUSTER => producers::a_slow_sender_fills_the_request_memory,
         ProducerRefused in CLUSTER => producers::a_producer_exceeds_the_record_size,
         ProducerThrottled in CLUSTER => producers::a_quota_stops_a_producer,
         ProbeFailed in PROBING => probe::a_broker_refuses_the_test_record,

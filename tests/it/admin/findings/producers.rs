@@ -1,5 +1,7 @@
 //! Incidents that make producers wait or fail.
 
+use std::io::Write as _;
+use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -7,7 +9,8 @@ use logbus_model::TimestampMs;
 use serde_json::Value;
 
 use super::frontends::{Frontends, Outcome};
-use crate::support::harness::Broker;
+use crate::support::harness::{Broker, wait_until};
+use crate::support::http::metric_value;
 use crate::support::local_cluster::LocalCluster;
 use crate::support::syscall_fault::InjectedFault;
 use crate::support::test_client::{TestClient, batch_of};
@@ -54,6 +57,35 @@ pub fn one_disk_is_slow() -> Outcome {
     assert_eq!(finding(&frontends, "slow-broker:3")["evidence"]["log_dir"], data.to_str().unwrap());
     assert_eq!(frontends.run("health --disk 100 --p99 200ms").code, 5);
     Some(compared)
+}
+
+/// One request has nearly arrived, and leaves no room for another one.
+pub fn a_slow_sender_fills_the_request_memory() -> Outcome {
+    let broker = Broker::with(&["queued.max.request.bytes=1000000", "socket.request.max.bytes=1000000"]);
+    let frontends = Frontends::start(&broker.bootstrap());
+    let begin_request = |sent_bytes: usize| {
+        let mut stream = TcpStream::connect(broker.bootstrap()).unwrap();
+        stream.write_all(&990_000_i32.to_be_bytes()).unwrap();
+        stream.write_all(&vec![0; sent_bytes]).unwrap();
+        stream
+    };
+
+    let mut slow = begin_request(900_000);
+    let is_stopped = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let _stop = StopOnDrop(&is_stopped);
+        scope.spawn(|| {
+            while !is_stopped.load(Ordering::Relaxed) {
+                slow.write_all(&[0]).unwrap();
+                std::thread::sleep(Duration::from_millis(100));
+            }
+        });
+        let used = || metric_value(&broker, "logbus_request_memory_used_bytes{pool=\"clients\"}");
+        assert!(wait_until(|| used() >= 900_000.0));
+
+        let _waiting = begin_request(30_000);
+        Some(frontends.agree_on(&["warn request-memory-exhausted:1"]))
+    })
 }
 
 pub fn a_producer_exceeds_the_record_size() -> Outcome {

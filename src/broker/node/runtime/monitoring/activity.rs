@@ -7,8 +7,8 @@ use std::time::Duration;
 use super::metrics::FetchSource;
 use super::request_times::RequestTimesSnapshot;
 use crate::runtime::broker::Broker;
-use crate::runtime::storage::appender::SlowWrites;
 use crate::runtime::storage::log_dirs::LogDir;
+use crate::runtime::storage::write_times::SlowWrites;
 use crate::runtime::support::memory_pool::MemoryPool;
 use logbus_model::BrokerId;
 
@@ -33,6 +33,8 @@ pub struct NodeActivity {
     pub request_memory: Vec<PoolActivity>,
     /// The slow writes of each log directory.
     pub slow_writes: Vec<DirectoryActivity>,
+    /// The age of the oldest waiting write of each log directory, and of the metadata directory.
+    pub oldest_writes: Vec<(PathBuf, Duration)>,
 }
 
 /// The use of one pool of request memory.
@@ -105,6 +107,7 @@ impl NodeActivity {
             quorum: broker.controller.quorum_stats().read(broker.id, leadership),
             request_memory: broker.metrics.memory_pools.lock().iter().map(pool_activity).collect(),
             slow_writes: broker.replicas.dirs().iter().map(directory_activity).collect(),
+            oldest_writes: broker.replicas.waiting_writes().into_iter().map(|(dir, all)| (dir, all.oldest())).collect(),
         }
     }
 }

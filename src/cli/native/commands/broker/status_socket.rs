@@ -30,7 +30,9 @@ impl Status {
             Status::Running(health) => match health.status() {
                 Some(NodeStatus::Ready) => b"ready\n",
                 Some(NodeStatus::CatchingUp { .. }) => b"starting\n",
-                Some(NodeStatus::NoController | NodeStatus::Fenced) => b"degraded\n",
+                Some(NodeStatus::NoController | NodeStatus::Fenced | NodeStatus::Demoted | NodeStatus::Stalled) => {
+                    b"degraded\n"
+                }
                 Some(NodeStatus::Unregistered) => b"failed\n",
                 None => b"stopping\n",
             },

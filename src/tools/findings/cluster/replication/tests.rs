@@ -1,5 +1,6 @@
 use super::*;
 use logbus_ops::health::replication::Link;
+use logbus_ops::load::{Demotion, DemotionCause};
 
 /// A partition with this leader, number of in-sync replicas, and out-of-sync replicas.
 fn partition(leader: i32, in_sync: usize, out: &[i32]) -> UnhealthyPartition {
@@ -108,4 +109,23 @@ fn an_expired_certificate_is_named_although_every_link_is_broken() {
     let found = evaluate(&partitions, &investigation).remove(0);
     assert!(found.cause.ends_with("; at SSL://b:9093, the certificate of CN=b expired at noon"), "{}", found.cause);
     assert_eq!(found.next, "renew the certificate of the replication listener on broker 2");
+}
+
+#[test]
+fn a_demotion_explains_its_replicas_and_blames_no_leader() {
+    let partitions = [partition(1, 1, &[2]), partition(1, 1, &[3])];
+    let mut investigation = measured(&partitions, false, None);
+    investigation.replication.demotions.push(Demotion {
+        broker: 2,
+        cause: DemotionCause::HungDisk,
+        log_dir: Some("/data".to_owned()),
+        delay_ms: 5_000,
+        peer_delay_ms: 3,
+    });
+
+    assert_eq!(ids(&partitions, &investigation), ["replicas-lagging:2", "replicas-lagging:3"]);
+    let found = evaluate(&partitions, &investigation).remove(0);
+    assert!(found.is_demotion());
+    assert_eq!(found.cause, "broker 2 is demoted, because writes to /data stopped completing");
+    assert!(found.next.starts_with("check the disk of broker 2"), "{}", found.next);
 }

@@ -3,18 +3,15 @@
 use super::SlowBroker;
 use crate::reading::{Outcome, Reading};
 use crate::survey::LatencyLimit;
-use crate::{CheckId, Kind, Options, Severity};
+use crate::{CheckId, Evidence, Finding, Kind, Options, Severity, Subject};
+use logbus_model::format;
 use logbus_ops::health::{Facts, Unit};
-use logbus_ops::load::Measurements;
-use logbus_wire::messages::describe_load::SlowDir;
+use logbus_ops::load::{DelayedDir, Measurements};
 
-/// Fewer slow writes, or a shorter series, can be one pause of the process or the disk.
-const MIN_SLOW_WRITES: i64 = 5;
-const MIN_DURATION_MS: i64 = 5_000;
-/// A directory without a slow write for this long delays no producer.
-const MAX_IDLE_MS: i64 = 10_000;
 /// With a lower median, no broker is slow enough to be found from its end offsets.
 const SLOW_PRODUCE_MS: i64 = 100;
+/// Shorter waits for request memory are how a busy broker slows its producers down.
+const MAX_MEMORY_WAIT_MS: i64 = 5_000;
 
 /// Returns whether all these brokers report their slow writes.
 pub(super) fn covers(measured: &Measurements, brokers: &[i32]) -> bool {
@@ -31,24 +28,40 @@ pub(super) fn do_producers_wait(measured: &Measurements) -> bool {
     produce_p50_ms(measured).is_some_and(|ms| ms >= SLOW_PRODUCE_MS)
 }
 
-/// Returns the brokers with a slow directory, each with its slowest.
+/// Returns the brokers with a slow or stalled directory, each with its worst.
 pub(super) fn slow_disks(measured: &Measurements) -> Vec<(i32, SlowBroker)> {
     let mut found = Vec::new();
-    for (broker, load) in &measured.loads {
-        let slow = load.slow_dirs.iter().flatten().filter(|dir| is_slow(dir));
-        if let Some(dir) = slow.max_by_key(|dir| dir.slow_write_ms) {
-            let delay_ms = dir.slow_write_ms / dir.slow_writes;
-            found.push((*broker, SlowBroker { log_dir: Some(dir.path.clone()), delay_ms, produce_p50_ms: None }));
+    for &broker in measured.loads.keys() {
+        if let Some(DelayedDir { path, is_stalled, delay_ms }) = measured.delayed_dirs(broker).into_iter().next() {
+            found.push((broker, SlowBroker { log_dir: Some(path), is_stalled, delay_ms, produce_p50_ms: None }));
         }
     }
     found
 }
 
-/// A busy machine delays a write now and then. A slow disk delays most writes, or blocks for much of the time.
-const fn is_slow(dir: &SlowDir) -> bool {
-    let is_lasting = dir.slow_writes >= MIN_SLOW_WRITES && dir.age_ms - dir.idle_ms >= MIN_DURATION_MS;
-    let is_frequent = dir.slow_writes * 2 >= dir.writes || dir.slow_write_ms * 2 >= dir.age_ms;
-    is_lasting && is_frequent && dir.idle_ms <= MAX_IDLE_MS
+/// Returns a finding for each broker on which a request has long been waiting for memory.
+pub(super) fn exhausted_pools(measured: &Measurements) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for (&broker, load) in &measured.loads {
+        let exhausted = load.exhausted_pools.iter().filter(|pool| pool.wait_ms >= MAX_MEMORY_WAIT_MS);
+        let Some(pool) = exhausted.max_by_key(|pool| pool.wait_ms) else { continue };
+
+        let size = format::size(pool.limit_bytes);
+        let cause = format!("broker {broker} has exhausted its {size} of request memory for {}", pool.name);
+        let next = format!(
+            "look for slow or very large producers in `logbus clients list`, or raise queued.max.request.bytes of broker {broker}"
+        );
+        found.push(Finding {
+            effects: vec![format!("a request has been waiting for {}", format::millis(pool.wait_ms))],
+            evidence: Evidence::Limit {
+                value: Some(pool.wait_ms as f64),
+                limit: MAX_MEMORY_WAIT_MS as f64,
+                unit: Unit::Ms,
+            },
+            ..Finding::new(Kind::RequestMemoryExhausted, Subject::Broker(broker), Severity::Warn, cause, next)
+        });
+    }
+    found
 }
 
 /// Returns the latency of produce requests, which replaces that of the small requests from this machine. Those touch
@@ -75,31 +88,34 @@ pub(super) fn latency(measured: &Measurements, facts: &Facts, options: &Options)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use logbus_wire::messages::describe_load::Load;
-
-    fn dir(writes: i64, slow_writes: i64, age_ms: i64, idle_ms: i64) -> SlowDir {
-        SlowDir { path: "/data".to_owned(), writes, slow_writes, slow_write_ms: slow_writes * 200, age_ms, idle_ms }
-    }
+    use logbus_wire::messages::describe_load::{ExhaustedPool, Load, SlowDir};
 
     fn waiting_leader() -> Load {
         Load { produce_p50_us: 900_000, produce_p99_us: 1_500_000, slow_dirs: Some(Vec::new()), ..Load::default() }
     }
 
     #[test]
-    fn a_directory_is_slow_if_its_delays_are_lasting_and_frequent() {
-        assert!(is_slow(&dir(30, 30, 30_000, 500)), "every write");
-        assert!(is_slow(&dir(90_000, 100, 30_000, 500)), "most of the time");
-        assert!(!is_slow(&dir(9_000, 12, 30_000, 500)), "a busy machine");
-        assert!(!is_slow(&dir(16, 16, 6_000, 5_900)), "one pause");
-        assert!(!is_slow(&dir(30, 30, 45_000, 15_000)), "no longer");
+    fn only_a_long_wait_for_request_memory_is_reported() {
+        let waiting = |wait_ms| {
+            let pool = ExhaustedPool { name: "clients".to_owned(), limit_bytes: 1 << 20, wait_ms };
+            Load { exhausted_pools: vec![pool], ..Load::default() }
+        };
+        let measured =
+            Measurements { loads: [(1, waiting(300)), (2, waiting(9_000))].into(), ..Measurements::default() };
+
+        let ids = Vec::from_iter(exhausted_pools(&measured).iter().map(|finding| finding.id.to_string()));
+        assert_eq!(ids, ["request-memory-exhausted:2"]);
     }
 
     #[test]
     fn a_leader_that_waits_for_a_slow_follower_is_not_named() {
-        let follower = Load { slow_dirs: Some(vec![dir(30, 30, 30_000, 0)]), ..Load::default() };
+        let path = "/data".to_owned();
+        let dir =
+            SlowDir { path, writes: 30, slow_writes: 30, slow_write_ms: 6_000, age_ms: 30_000, ..SlowDir::default() };
+        let follower = Load { slow_dirs: Some(vec![dir]), ..Load::default() };
         let measured = Measurements { loads: [(1, waiting_leader()), (3, follower)].into(), ..Measurements::default() };
 
-        let expected = SlowBroker { log_dir: Some("/data".to_owned()), delay_ms: 200, produce_p50_ms: None };
+        let expected = SlowBroker { log_dir: Some("/data".to_owned()), delay_ms: 200, ..SlowBroker::default() };
         assert_eq!(slow_disks(&measured), [(3, expected)]);
     }
 

@@ -9,8 +9,9 @@ use super::batched_append::{QueuedBatch, to_append};
 use super::combine::{Combiner, CombinerGuard};
 use super::lock::AppendGuard;
 use super::{Appended, Inner, Partition, Produced, run_blocking};
-use crate::runtime::storage::appender::{DirectAppend, WriteTimer};
+use crate::runtime::storage::appender::DirectAppend;
 use crate::runtime::storage::page_cache::REPORT_BYTES;
+use crate::runtime::storage::write_times::WriteKind;
 use logbus_client::PLAN_TOPIC;
 use logbus_log::producers::{AppendOrigin, ProducerRefusal};
 use logbus_log::{AppendError, Log};
@@ -99,26 +100,17 @@ impl Partition {
     /// Runs an append that no worker may make. Unless it was slow, the directory may then count as fast again.
     fn append_off_worker<T>(&self, append: impl FnOnce() -> T) -> T {
         let appended = append();
-        self.record_write(Duration::ZERO);
+
+        let home = self.home.load();
+        home.flusher.appender().times().record(WriteKind::Append, &home.log_dir, Duration::ZERO);
         appended
     }
 
-    /// Writes to the log, and records that if its directory was slow.
+    /// Writes to the log, and records the time for its directory.
     #[inline]
     pub(super) fn timed<T>(&self, write: impl FnOnce() -> T) -> T {
-        let timer = WriteTimer::start();
-        let written = write();
-
-        if let Some(time) = timer.slow_time() {
-            self.record_write(time);
-        }
-        written
-    }
-
-    #[cold]
-    fn record_write(&self, time: Duration) {
         let home = self.home.load();
-        home.flusher.appender().record(&home.log_dir, time);
+        home.flusher.appender().times().append(&home.log_dir, write)
     }
 
     /// Appends a batch, and then the batches that other tasks queued in the meantime.

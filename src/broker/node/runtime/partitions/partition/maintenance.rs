@@ -6,6 +6,7 @@ use std::time::Instant;
 use parking_lot::MutexGuard;
 
 use super::{Inner, MARK_EVERY, Partition};
+use crate::runtime::storage::write_times::WriteKind;
 use logbus_log::{DeletedSegment, FlushTicket, Log, LogError, UnsyncedChanges};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::group_commit::Announcement;
@@ -156,9 +157,12 @@ impl Partition {
 
     /// Runs a sync, and records its time for the log directory.
     pub(super) fn timed_sync<T>(&self, sync: impl FnOnce() -> T) -> T {
-        let started = Instant::now();
-        let synced = sync();
-        self.home.load().syncs.add(started.elapsed());
+        let is_awaited = self.config.load().log.flush_messages.is_some();
+        let kind = if is_awaited { WriteKind::Sync } else { WriteKind::BackgroundSync };
+
+        let home = self.home.load();
+        let (synced, time) = home.flusher.appender().times().sync(kind, &home.log_dir, sync);
+        home.syncs.add(time);
         synced
     }
 
