@@ -15,6 +15,7 @@ mod ip_limits;
 mod listener;
 mod open_sockets;
 mod outbox;
+mod pieces;
 mod read_ahead;
 mod stopwatch;
 mod tls;

@@ -2,11 +2,13 @@
 //! response, and the broker stays within its memory limits.
 
 use std::io::{ErrorKind, Read as _, Write as _};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::sync::{Barrier, mpsc};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
+use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus_wire::api::ApiKey;
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 use logbus_wire::codec::Reader;
@@ -18,6 +20,7 @@ use logbus_wire::schema::Message as _;
 use crate::support::harness::{Broker, logbus, test_timeout, wait_until};
 use crate::support::http::metric_value;
 use crate::support::memory::MemoryGrowth;
+use crate::support::syscall_fault::InjectedFault;
 
 fn framed(key: ApiKey, version: i16, correlation_id: i32, body: &[u8]) -> Vec<u8> {
     framed_as("pressure", key, version, correlation_id, body)
@@ -32,15 +35,19 @@ fn framed_as(client_id: &str, key: ApiKey, version: i16, correlation_id: i32, bo
 }
 
 fn produce(correlation_id: i32, topic: &str, records: Bytes) -> Vec<u8> {
+    produce_with(1, 30_000, correlation_id, topic, records)
+}
+
+fn produce_with(acks: i16, timeout_ms: i32, correlation_id: i32, topic: &str, records: Bytes) -> Vec<u8> {
     let data = PartitionProduceData { index: 0, records: Some(records) };
     let topic = TopicProduceData { name: topic.to_owned(), partition_data: vec![data], ..Default::default() };
-    let request = ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data: vec![topic], ..Default::default() };
+    let request = ProduceRequest { acks, timeout_ms, topic_data: vec![topic], ..Default::default() };
     framed(ApiKey::Produce, 9, correlation_id, &request.to_bytes(9))
 }
 
 fn batch() -> Bytes {
     let mut builder = BatchBuilder::new(BuilderOptions::default());
-    let timestamp = logbus_model::TimestampMs::now();
+    let timestamp = TimestampMs::now();
     builder.append(&RecordToWrite { timestamp, value: Some(b"value"), ..RecordToWrite::default() });
     builder.build().unwrap().into()
 }
@@ -200,22 +207,47 @@ fn an_unfinished_request_is_closed_and_returns_its_memory() {
     assert_eq!(pool_metric(&broker, "used_bytes", "clients"), 0.0);
 }
 
-#[test]
-fn slow_producers_with_large_requests_delay_neither_small_requests_nor_other_brokers() {
-    let broker = Broker::with(&TINY_BUDGET);
-    let (finish, is_finished) = mpsc::channel::<()>();
-    let mut slow = connect(&broker);
+/// Sends the start of a request, then a few bytes at a time until the sender is dropped, and then the rest. The thread
+/// returns the correlation ID of the response.
+fn send_slowly(broker: &Broker, request: Vec<u8>, first_bytes: usize) -> (mpsc::Sender<()>, JoinHandle<i32>) {
+    let (finish, is_finished) = mpsc::channel();
+    let mut stream = connect(broker);
+    stream.write_all(&request[..first_bytes]).unwrap();
+
     let trickle = std::thread::spawn(move || {
-        let request = large_request(1);
-        let mut sent = 0;
-        while is_finished.recv_timeout(Duration::from_millis(20)) == Err(mpsc::RecvTimeoutError::Timeout) {
-            slow.write_all(&request[sent..sent + 10]).unwrap();
-            sent += 10;
+        let mut sent = first_bytes;
+        while is_finished.recv_timeout(Duration::from_millis(50)) == Err(mpsc::RecvTimeoutError::Timeout) {
+            stream.write_all(&request[sent..sent + 2]).unwrap();
+            sent += 2;
         }
-        slow.write_all(&request[sent..]).unwrap();
-        read_correlation_id(&mut slow)
+        stream.write_all(&request[sent..]).unwrap();
+        read_correlation_id(&mut stream)
     });
-    assert!(wait_until(|| pool_metric(&broker, "used_bytes", "clients") > 0.0));
+    (finish, trickle)
+}
+
+#[test]
+fn slow_senders_hold_memory_only_for_the_bytes_that_they_have_sent() {
+    let broker = Broker::with(&["queued.max.request.bytes=8000000", "socket.request.max.bytes=4000000"]);
+    let request = |n: i32| produce(n, "nowhere", vec![0; if n < 3 { 3_900_000 } else { 950_000 }].into());
+    let (finish, slow): (Vec<_>, Vec<_>) = (0..20).map(|n| send_slowly(&broker, request(n), 10_000)).unzip();
+
+    let mut other = connect(&broker);
+    other.write_all(&large_request(100)).unwrap();
+    assert_eq!(read_correlation_id(&mut other), 100);
+    assert!(wait_until(|| (200_000.0..700_000.0).contains(&pool_metric(&broker, "used_bytes", "clients"))));
+
+    // Together they are five times the pool.
+    drop(finish);
+    assert!(slow.into_iter().map(|thread| thread.join().unwrap()).eq(0..20));
+    assert!(wait_until(|| pool_metric(&broker, "used_bytes", "clients") == 0.0));
+}
+
+#[test]
+fn a_full_pool_delays_neither_small_requests_nor_other_brokers() {
+    let broker = Broker::with(&TINY_BUDGET);
+    let (finish, trickle) = send_slowly(&broker, large_request(1), 900_000);
+    assert!(wait_until(|| pool_metric(&broker, "used_bytes", "clients") >= 900_000.0));
 
     let mut waiting = connect(&broker);
     let blocked = std::thread::spawn(move || {
@@ -235,9 +267,67 @@ fn slow_producers_with_large_requests_delay_neither_small_requests_nor_other_bro
     follower.write_all(&large_request(5)).unwrap();
     assert_eq!(read_correlation_id(&mut follower), 5);
 
-    assert!(!blocked.is_finished());
     drop(finish);
     assert_eq!((trickle.join().unwrap(), blocked.join().unwrap()), (1, 2));
+}
+
+/// Starts a broker whose syncs of topic `t` hang.
+fn with_hung_sync(test: &str) -> Option<(InjectedFault, Broker)> {
+    let broker = Broker::start();
+    create(&broker, "t");
+    let mut stream = connect(&broker);
+    stream.write_all(&produce(0, "t", batch())).unwrap();
+    assert_eq!(read_produce_error(&mut stream), ErrorCode::None);
+
+    let segment = broker.data().join("t-0/00000000000000000000.log");
+    Some((InjectedFault::hang(test, broker.pid(), "fdatasync", &segment)?, broker))
+}
+
+fn read_produce_error(stream: &mut TcpStream) -> ErrorCode {
+    let body = read_response(stream);
+    let response = ProduceResponse::read(&mut Reader::new(body[5..].to_vec().into()), 9).unwrap();
+    ErrorCode::from_code(response.responses[0].partition_responses[0].error_code)
+}
+
+#[test]
+fn requests_and_their_retries_time_out_while_a_sync_hangs() {
+    let Some((hang, broker)) = with_hung_sync("produce timeout in a hung sync") else { return };
+    let options = BuilderOptions {
+        producer_id: ProducerId(7),
+        producer_epoch: ProducerEpoch(0),
+        base_sequence: Sequence(0),
+        ..Default::default()
+    };
+    let mut builder = BatchBuilder::new(options);
+    builder.append(&RecordToWrite { timestamp: TimestampMs::now(), value: Some(b"value"), ..RecordToWrite::default() });
+    let idempotent = Bytes::from(builder.build().unwrap());
+
+    // If each timeout began with the previous response, these would outlast the test.
+    let mut stream = connect(&broker);
+    for n in 0..60 {
+        let acks = if n % 2 == 0 { 1 } else { -1 };
+        stream.write_all(&produce_with(acks, 2_000, n, "t", idempotent.clone())).unwrap();
+    }
+    for _ in 0..60 {
+        assert_eq!(read_produce_error(&mut stream), ErrorCode::RequestTimedOut);
+    }
+
+    drop(hang);
+    stream.write_all(&produce(60, "t", idempotent)).unwrap();
+    assert_eq!(read_produce_error(&mut stream), ErrorCode::None);
+}
+
+#[test]
+fn a_client_that_leaves_while_its_requests_wait_is_disconnected() {
+    let Some((hang, broker)) = with_hung_sync("closing a connection in a hung sync") else { return };
+    let mut stream = connect(&broker);
+    let requests: Vec<u8> = (0..100).flat_map(|n| produce_with(1, i32::MAX, n, "t", batch())).collect();
+    stream.write_all(&requests).unwrap();
+
+    stream.shutdown(Shutdown::Write).unwrap();
+    let end = stream.read(&mut [0]).map_err(|error| error.kind());
+    assert!(matches!(end, Ok(0) | Err(ErrorKind::ConnectionReset)), "{end:?}");
+    drop(hang);
 }
 
 #[test]

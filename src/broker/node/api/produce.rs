@@ -32,6 +32,10 @@ const ADMIN_CLIENT_ID: &str = "__admin_client";
 /// The first version that identifies topics by id.
 const PRODUCE_BY_ID: i16 = 13;
 
+/// The least time that a request waits for this broker's disk. Kafka applies no timeout to that wait, so a client may
+/// send one that no disk can meet.
+const MIN_DISK_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Position of the last byte of a batch's attributes.
 const ATTRIBUTES_END: usize = 22;
 
@@ -220,33 +224,41 @@ fn append_all(
     let call = call.clone();
     let timer = Arc::clone(timer);
     let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
+    // The future is first polled when all earlier responses are sent, so the time must start here.
+    let started = Instant::now();
     Dispatched::Later(Box::pin(async move {
-        // Wait for the local append and sync without a timeout. The client's timeout applies only to replication.
+        // A batch that times out stays queued or appended, as one does that waits for its replicas.
+        let disk_deadline = started + timeout.max(MIN_DISK_TIMEOUT);
         let mut uncommitted: SmallVec<(BatchPosition, Settled), 4> = SmallVec::new();
         for PendingBatch { position, partition, wait } in waiting {
             let pending_acks = match wait {
                 Wait::Acks(pending_acks) => Some(pending_acks),
                 Wait::Append { size, appending } => {
-                    let outcome =
-                        appending.await.unwrap_or_else(|_| Err(produce_error(ErrorCode::NotLeaderOrFollower)));
+                    // Without acks, no client waits for a response, and an error would close the connection.
+                    let appended = match acks {
+                        Ok(Acks::None) => Some(appending.await),
+                        _ => timer.timeout_at(disk_deadline, appending).await,
+                    };
+                    let outcome = match appended {
+                        Some(Ok(outcome)) => outcome,
+                        Some(Err(_)) => Err(produce_error(ErrorCode::NotLeaderOrFollower)),
+                        None => Err(produce_error(ErrorCode::RequestTimedOut)),
+                    };
                     results.appended(&broker, &call, position, size, &partition, outcome)
                 }
             };
 
             let Some(PendingAcks { durable, commit }) = pending_acks else { continue };
-            match (settled(durable).await, commit) {
+            match (settled(durable, &timer, disk_deadline).await, commit) {
                 (Ok(()), Some(commit)) => uncommitted.push((position, commit)),
                 (Ok(()), None) => {}
                 (Err(code), _) => results.fail(&broker, &call, position, code),
             }
         }
 
-        let deadline = Instant::now() + timeout;
         for (position, commit) in uncommitted {
             // The outcome was fixed when the high watermark passed the append, however long other partitions take.
-            let outcome =
-                timer.timeout_at(deadline, settled(Some(commit))).await.unwrap_or(Err(ErrorCode::RequestTimedOut));
-            if let Err(code) = outcome {
+            if let Err(code) = settled(Some(commit), &timer, started + timeout).await {
                 results.fail(&broker, &call, position, code);
             }
         }
@@ -279,11 +291,12 @@ fn max_record_bytes(broker: &Broker, partition: &Partition, batch: &PartitionVie
     broker.in_force.load().max_decompressed_message_bytes(overrides.map(Arc::as_ref))
 }
 
-/// Waits for one stage of an append, if it is pending.
-async fn settled(wait: Option<Settled>) -> Result<(), ErrorCode> {
-    match wait {
-        None => Ok(()),
-        Some(wait) => wait.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
+/// Waits until `deadline` for one stage of an append, if it is pending.
+async fn settled(wait: Option<Settled>, timer: &RequestTimer, deadline: Instant) -> Result<(), ErrorCode> {
+    let Some(wait) = wait else { return Ok(()) };
+    match timer.timeout_at(deadline, wait).await {
+        Some(outcome) => outcome.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
+        None => Err(ErrorCode::RequestTimedOut),
     }
 }
 

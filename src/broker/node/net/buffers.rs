@@ -10,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Capacity of a pooled buffer, in bytes. Reads of this size have the lowest cost per gigabyte.
 pub(super) const BUFFER_SIZE: usize = 256 * 1024;
 /// Maximum capacity of a buffer that returns to the pool. A buffer that grew larger is freed.
-const MAX_POOLED_SIZE: usize = 2 * 1024 * 1024;
+pub(super) const MAX_POOLED_SIZE: usize = 2 * 1024 * 1024;
 
 /// A last-in-first-out store of idle buffers, aligned so that it shares no cache line with another one.
 ///

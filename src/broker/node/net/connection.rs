@@ -16,6 +16,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
+use tokio::io::Interest;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
@@ -29,7 +31,7 @@ use super::transport::Transport;
 use super::unsent_range::UnsentRange;
 use crate::api::call::{Dispatched, Reply};
 use crate::api::pipeline::{CompletedRequest, Session};
-use crate::runtime::support::memory_pool::Memory;
+use crate::runtime::support::memory_pool::{Demand, Memory};
 use logbus_platform::socket;
 
 /// Maximum number of in-flight requests per connection.
@@ -38,6 +40,9 @@ const MAX_IN_FLIGHT: usize = 64;
 const MAX_UNSENT: usize = 64 * 1024;
 /// How long a request that has begun may make no progress. It can hold memory that other clients need.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a connection that does not read waits for a response before it checks whether its client has left. Until
+/// then it still serves such a client, because a producer with `acks=0` closes right after its last request.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum logged length of a client id, in characters. A client may send 32 KiB.
 const MAX_LOGGED_CLIENT_ID: usize = 200;
 
@@ -116,6 +121,8 @@ pub(super) struct Connection<T> {
     stopwatch: Stopwatch,
     /// End of the quota throttle. No requests are read until then (KIP-219).
     throttled_until: Option<Instant>,
+    /// The next check for a client that has left, while the connection waits for a response and does not read.
+    stall_check: Option<Instant>,
     /// Whether authentication is in progress, which limits the frame size.
     is_authenticating: bool,
     /// Whether the final response has been queued.
@@ -144,6 +151,7 @@ impl<T: Transport> Connection<T> {
             read_ahead: ReadAhead::default(),
             stopwatch: Stopwatch::new(),
             throttled_until: None,
+            stall_check: None,
             is_authenticating: max_sasl_bytes.is_some(),
             is_closing: false,
         }
@@ -193,10 +201,20 @@ impl<T: Transport> Connection<T> {
             if !want_read || !self.frames.is_unfinished() {
                 progress_due = None;
             } else if progress_due.is_none() {
-                let due = *progress_due.insert(Instant::now() + PROGRESS_TIMEOUT);
-                if due < alarm.deadline() {
-                    alarm.as_mut().reset(due);
-                }
+                progress_due = Some(Instant::now() + PROGRESS_TIMEOUT);
+            }
+            if want_read || self.in_flight.is_empty() {
+                self.stall_check = None;
+            } else if self.stall_check.is_none() {
+                self.stall_check = Some(Instant::now() + STALL_CHECK_INTERVAL);
+            }
+
+            let slow_at =
+                if self.parked.is_none() && self.frames.is_unfinished() { self.memory.slow_at() } else { None };
+            if let Some(due) = [slow_at, progress_due, self.stall_check].into_iter().flatten().min()
+                && due < alarm.deadline()
+            {
+                alarm.as_mut().reset(due);
             }
 
             tokio::select! {
@@ -244,6 +262,14 @@ impl<T: Transport> Connection<T> {
                         return CloseReason::Unfinished;
                     }
 
+                    if self.stall_check.take_if(|due| now >= *due).is_some() && self.has_client_closed() {
+                        return CloseReason::ByClient;
+                    }
+
+                    if slow_at.is_some_and(|due| now >= due) {
+                        self.release_unfilled_memory();
+                    }
+
                     if now >= deadline {
                         if want_write && !has_kernel_timeout {
                             // A reset makes the kernel discard the send buffer.
@@ -257,8 +283,7 @@ impl<T: Transport> Connection<T> {
                         deadline = now + max_idle;
                     }
 
-                    let earliest = progress_due.map_or(deadline, |due| due.min(deadline));
-                    alarm.as_mut().reset(next_alarm(&self.session, earliest));
+                    alarm.as_mut().reset(next_alarm(&self.session, deadline));
                 }
             }
         }
@@ -272,7 +297,24 @@ impl<T: Transport> Connection<T> {
         self.frames.detach(&self.context.buffers);
 
         // A large frame needs its memory before more of it is read.
-        self.can_dispatch() && self.frames.large_frame_memory().is_none_or(|len| self.reserve_memory(len))
+        self.can_dispatch() && self.frames.large_frame_memory().is_none_or(|demand| self.reserve_memory(demand))
+    }
+
+    /// Makes a frame that arrives slowly hold memory only for the bytes that have arrived.
+    fn release_unfilled_memory(&mut self) {
+        self.frames.continue_in_pieces(&self.context.buffers);
+        if let Some(demand) = self.frames.large_frame_memory() {
+            self.memory.shrink_to(demand);
+        }
+    }
+
+    /// Returns whether the client has closed the connection, even if unread requests precede that.
+    fn has_client_closed(&self) -> bool {
+        match self.stream.socket().ready(Interest::READABLE).now_or_never() {
+            Some(Ok(ready)) => ready.is_read_closed(),
+            Some(Err(_)) => true,
+            None => false,
+        }
     }
 
     /// Reads from the socket and returns the receive time, or `None` if no data was available.
@@ -331,23 +373,24 @@ impl<T: Transport> Connection<T> {
     /// Returns whether the connection may ask for the memory of its next frame.
     ///
     /// Once memory gets scarce, a client whose batches wait for a disk gets no more until it has a response. A few of them
-    /// would otherwise take all of it from the clients of the other disks.
+    /// would otherwise take all of it from the clients of the other disks. A frame that has begun is exempt, because others
+    /// may need the memory that it returns.
     fn may_reserve_memory(&self) -> bool {
         if self.memory.is_waiting() {
             return false;
         }
 
-        let waits_for_disk = self.memory.has_unappended() && !self.is_idle();
+        let waits_for_disk = self.memory.has_unappended() && !self.is_idle() && !self.memory.is_held();
         !waits_for_disk || self.context.resources(self.session.traffic_class()).memory.is_half_free()
     }
 
     /// Asks for the memory of the next frame, unless it has that already. Returns whether it has it now.
-    fn reserve_memory(&mut self, len: usize) -> bool {
-        if !self.memory.is_granted() && self.may_reserve_memory() {
+    fn reserve_memory(&mut self, demand: Demand) -> bool {
+        if !self.memory.covers(demand) && self.may_reserve_memory() {
             let resources = self.context.resources(self.session.traffic_class());
-            self.memory.reserve(&resources.memory, len);
+            self.memory.reserve(&resources.memory, demand);
         }
-        self.memory.is_granted()
+        self.memory.covers(demand)
     }
 
     /// Returns the next whole frame. The error for an oversized one names the setting whose limit applies.
@@ -373,10 +416,10 @@ impl<T: Transport> Connection<T> {
                 None => self.next_frame()?,
             };
             let Some(frame) = frame else { return Ok(true) };
-            let is_small = frame.len() <= SMALL_FRAME && !self.memory.is_granted();
+            let is_small = frame.len() <= SMALL_FRAME && !self.memory.is_held();
             let (frame, memory) = if is_small || self.is_authenticating {
                 (frame, None)
-            } else if self.reserve_memory(frame.len()) {
+            } else if self.reserve_memory(Demand::Whole(frame.len())) {
                 self.memory.assign_to(frame)
             } else {
                 self.parked = Some(frame);
@@ -467,6 +510,7 @@ impl<T: Transport> Connection<T> {
         if self.session.has_quotas() {
             self.throttle_after(&mut reply, &timing);
         }
+        self.stall_check = None;
         self.stopwatch.completed(timing);
         self.session.count_reply(&reply);
 

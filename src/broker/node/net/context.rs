@@ -117,8 +117,8 @@ impl NetContext {
     /// The request memory of clients is split, so that connections cannot deadlock on it:
     ///
     /// - A quarter is for receive buffers. No connection waits for one; without a buffer it reads less at a time.
-    /// - The rest is a pool for large frames. A connection reserves the whole frame before it receives more of it. It then
-    ///   needs no more memory to receive, handle and respond to the request.
+    /// - The rest is a pool for large frames. A connection has the memory for a frame, or for its next piece, before it
+    ///   receives more of it. A complete frame needs no more memory to be handled and responded to.
     ///
     /// Waiting connections do not read, which applies backpressure to their clients. Other brokers and the controller
     /// listeners each have a further pool, of which they use little.

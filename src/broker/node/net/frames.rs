@@ -1,10 +1,13 @@
-//! Splits a byte stream into length-prefixed frames. Each frame is a slice of the receive buffer.
+//! Splits a byte stream into length-prefixed frames. Each frame is a slice of the receive buffer, unless it is very large
+//! or arrives slowly.
 
 use bytes::buf::Limit;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::buffers::{BUFFER_SIZE, BufferPool};
+use super::buffers::{BUFFER_SIZE, BufferPool, MAX_POOLED_SIZE};
+use super::pieces::{self, Pieces};
+use crate::runtime::support::memory_pool::Demand;
 
 /// An error in the framing of the Kafka protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,6 +33,8 @@ pub(super) enum FrameError {
 #[derive(Debug)]
 pub(super) struct Frames {
     buffer: BytesMut,
+    /// The next frame, if it is received in pieces. The buffer is then empty.
+    pieces: Option<Box<Pieces>>,
     /// Capacity of the buffer, measured from the start of its allocation.
     full_capacity: usize,
     max_frame: i32,
@@ -42,9 +47,9 @@ pub(super) struct Frames {
 
 /// Frames above this size take request memory.
 pub(super) const SMALL_FRAME: usize = 16 * 1024;
-/// Frames up to this size are received into one allocation. Larger ones grow as their bytes arrive, so that a length
-/// prefix alone cannot force a large allocation.
-const MAX_PREALLOCATED_FRAME: usize = 1024 * 1024;
+/// Frames up to this size are received into one allocation. Larger ones are received in pieces, so that a length prefix
+/// alone cannot force a large allocation.
+const MAX_PREALLOCATED_FRAME: usize = MAX_POOLED_SIZE;
 /// Buffers above the pool's size are rounded up to a multiple of this, so that frames of similar size can reuse one.
 const SIZE_GRANULARITY: usize = 64 * 1024;
 /// Minimum read size. Moving this many bytes is cheaper than a separate read.
@@ -52,7 +57,14 @@ const MIN_READ: usize = 32 * 1024;
 
 impl Frames {
     pub(super) fn new(max_frame: i32) -> Frames {
-        Frames { buffer: BytesMut::new(), full_capacity: 0, max_frame, pool_permit: None, is_unauthenticated: false }
+        Frames {
+            buffer: BytesMut::new(),
+            pieces: None,
+            full_capacity: 0,
+            max_frame,
+            pool_permit: None,
+            is_unauthenticated: false,
+        }
     }
 
     /// Creates the decoder for a connection that has not authenticated yet.
@@ -67,6 +79,10 @@ impl Frames {
 
     /// Returns the next complete frame, without its length prefix.
     pub(super) fn next(&mut self) -> Result<Option<Bytes>, FrameError> {
+        if let Some(pieces) = self.pieces.take_if(|pieces| pieces.is_complete()) {
+            return Ok(Some(pieces.join()));
+        }
+
         let Some(len) = self.pending_len()? else { return Ok(None) };
         if self.buffer.len() < 4 + len {
             return Ok(None);
@@ -88,6 +104,9 @@ impl Frames {
 
     /// Returns whether the next frame has begun, and is not complete.
     pub(super) fn is_unfinished(&self) -> bool {
+        if let Some(pieces) = &self.pieces {
+            return !pieces.is_complete();
+        }
         match self.pending_len() {
             Ok(Some(len)) => self.buffer.len() < 4 + len,
             _ => !self.buffer.is_empty(),
@@ -95,30 +114,49 @@ impl Frames {
     }
 
     /// Returns the memory needed by the next frame, if it is partly received and exceeds the connection's own buffer.
-    pub(super) fn large_frame_memory(&self) -> Option<usize> {
+    pub(super) fn large_frame_memory(&self) -> Option<Demand> {
+        if let Some(pieces) = &self.pieces {
+            return Some(pieces.demand());
+        }
         if self.is_unauthenticated {
             return None;
         }
+
         let available = if self.pool_permit.is_some() { BUFFER_SIZE } else { SMALL_FRAME };
         let len = 4 + self.pending_len().ok().flatten()?;
-        (len > available && self.buffer.len() < len).then(|| len.max(self.full_capacity).max(BUFFER_SIZE))
+        if len <= available || self.buffer.len() >= len {
+            None
+        } else if len > MAX_PREALLOCATED_FRAME {
+            Some(pieces::demand_after(self.buffer.len() - 4, len - 4))
+        } else {
+            Some(Demand::Whole(len.max(self.full_capacity).max(BUFFER_SIZE)))
+        }
+    }
+
+    /// Receives the rest of an unfinished frame in pieces, and returns its buffer to the pool.
+    pub(super) fn continue_in_pieces(&mut self, pool: &BufferPool) {
+        let Ok(Some(len)) = self.pending_len() else { return };
+        let buffer = std::mem::take(&mut self.buffer);
+        self.pieces = Some(Box::new(Pieces::new(len, &buffer[4..])));
+        pool.put(buffer, std::mem::take(&mut self.full_capacity), self.pool_permit.take());
     }
 
     /// Returns the space for the next read. A read stops at the end of a large frame, because any bytes of the
     /// following frame would later have to be moved to the front of the buffer.
     pub(super) fn spare(&mut self) -> Limit<&mut BytesMut> {
+        match self.pieces {
+            Some(ref mut pieces) => pieces.spare(),
+            None => self.spare_of_buffer(),
+        }
+    }
+
+    fn spare_of_buffer(&mut self) -> Limit<&mut BytesMut> {
         let len = self.buffer.len();
         let missing = match self.pending_len() {
             Ok(Some(frame)) => (4 + frame).saturating_sub(len),
             _ => 0,
         };
-        let step = if self.is_unauthenticated {
-            missing.min(len)
-        } else if missing <= MAX_PREALLOCATED_FRAME {
-            missing
-        } else {
-            len.clamp(MAX_PREALLOCATED_FRAME, missing)
-        };
+        let step = if self.is_unauthenticated { missing.min(len) } else { missing };
         self.reserve(len + step.max(4096));
         let max_read = if missing == 0 { BUFFER_SIZE } else { missing.max(MIN_READ) };
         let free = self.buffer.capacity() - self.buffer.len();
@@ -156,11 +194,15 @@ impl Frames {
         }
     }
 
-    /// Moves the received bytes into a pooled buffer, unless a large frame has its own memory or the pool is exhausted.
+    /// Prepares the next read. Moves the received bytes into a pooled buffer, unless a large frame has its own memory or
+    /// the pool is exhausted.
     pub(super) fn attach(&mut self, pool: &BufferPool) {
-        if self.pool_permit.is_none()
+        let demand = self.large_frame_memory();
+        if matches!(demand, Some(Demand::Partial { .. })) {
+            self.continue_in_pieces(pool);
+        } else if self.pool_permit.is_none()
             && !self.is_unauthenticated
-            && self.large_frame_memory().is_none()
+            && demand.is_none()
             && let Some((mut buffer, share)) = pool.take()
         {
             buffer.extend_from_slice(&self.buffer);
@@ -232,6 +274,43 @@ mod tests {
         assert_eq!(frames.buffer.as_ptr(), front);
     }
 
+    /// Feeds the rest of a frame, and checks that its memory follows the bytes received.
+    fn receive_in_pieces(frames: &mut Frames, pool: &BufferPool, body: &[u8], mut received: usize) {
+        while received < body.len() {
+            assert!(frames.is_unfinished() && frames.next() == Ok(None));
+            frames.detach(pool);
+            let Some(Demand::Partial { bytes, total }) = frames.large_frame_memory() else { panic!("{received}") };
+            assert!(
+                total == body.len() && bytes <= received + (received / 8).max(SMALL_FRAME),
+                "{bytes} at {received}"
+            );
+
+            frames.attach(pool);
+            let mut spare = frames.spare();
+            assert_eq!(received + spare.remaining_mut(), bytes);
+            let n = spare.remaining_mut().min(10_000);
+            spare.put_slice(&body[received..received + n]);
+            received += n;
+        }
+        assert!(frames.next() == Ok(Some(Bytes::copy_from_slice(body))));
+        assert!(!frames.is_unfinished() && frames.pool_permit.is_none() && frames.large_frame_memory().is_none());
+    }
+
+    #[test]
+    fn a_slow_or_very_large_frame_needs_memory_only_for_the_bytes_received() {
+        let pool = BufferPool::new(4, 1 << 20);
+        let mut frames = Frames::new(4 << 20);
+        for (len, first_bytes) in [(700_000, 0), (700_000, 50_000), (3_000_000, 100)] {
+            let body = Vec::from_iter((0..len).map(|n| (n % 251) as u8));
+            frames.attach(&pool);
+            frames.spare().put_slice(&[&(len as i32).to_be_bytes(), &body[..first_bytes]].concat());
+            if len < MAX_PREALLOCATED_FRAME {
+                frames.continue_in_pieces(&pool);
+            }
+            receive_in_pieces(&mut frames, &pool, &body, first_bytes);
+        }
+    }
+
     #[test]
     fn waiting_connection_keeps_only_its_partial_frame() {
         let pool = BufferPool::new(4, 1 << 20);
@@ -259,7 +338,7 @@ mod tests {
         for frames in [&mut first, &mut second] {
             frames.spare().put_slice(&20_000i32.to_be_bytes());
         }
-        assert_eq!((first.large_frame_memory(), second.large_frame_memory()), (None, Some(BUFFER_SIZE)));
+        assert_eq!((first.large_frame_memory(), second.large_frame_memory()), (None, Some(Demand::Whole(BUFFER_SIZE))));
         assert!(second.buffer.capacity() <= 2 * SMALL_FRAME);
         first.detach(&pool);
         second.detach(&pool);
