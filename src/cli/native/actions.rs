@@ -126,6 +126,14 @@ impl<'a> Actions<'a> {
         names.into_iter().for_each(|name| self.record(&name, None, Some(reason.to_owned())));
     }
 
+    /// Like [`Actions::report`], for a step that has another verb than the command's other actions.
+    pub fn report_as(&mut self, action: &str, report: &Report) -> Result<(), CliError> {
+        let previous = std::mem::replace(&mut self.action, action.to_owned());
+        let reported = self.report(report);
+        self.action = previous;
+        reported
+    }
+
     /// Marks the following actions as started rather than finished: they continue in the background.
     pub fn mark_in_progress(&mut self) {
         self.action = format!("begin to {}", self.action);

@@ -1,4 +1,8 @@
-//! Unregisters brokers.
+//! Unregisters brokers, and gives up the partitions that only they had.
+
+mod give_up;
+
+pub use self::give_up::{GiveUpPartitions, Restarts};
 
 use crate::journal::Step;
 use crate::partitions::reassign::named;

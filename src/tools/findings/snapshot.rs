@@ -13,6 +13,7 @@ use crate::{Finding, GroupVerdict};
 use logbus_client::{At, Liveness};
 use logbus_connect::{Connector, ConnectorRef};
 use logbus_lag::Policy;
+use logbus_model::TimestampMs;
 use logbus_ops::causes::Cause;
 use logbus_ops::evidence::Missing;
 use logbus_ops::health::{self, Facts, Inspection, Limits};
@@ -91,7 +92,8 @@ impl NodeFacts {
                 id if unregistered.contains(&id) => crate::Outage::NotRegistered,
                 _ => crate::Outage::Fenced,
             };
-            DownBroker { since: cause.since(), cause, state }
+            let down_ms = cause.since_ms.map(|since| TimestampMs::now().get() - since);
+            DownBroker { since: cause.since(), down_ms, cause, state }
         };
         // Facts that a program has filled in may name a broker without its impact.
         let mut causes = facts.causes.clone();

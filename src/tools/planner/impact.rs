@@ -115,6 +115,25 @@ impl Plan {
         Plan { moves: moves.into_iter().zip(bytes).collect(), brokers, warnings, ..Plan::default() }
     }
 
+    /// Adds the moves of partitions that have no leader, and that restart empty on their new replicas.
+    pub fn add_restarts(&mut self, restarts: Vec<Move>) {
+        let names = BTreeSet::from_iter(restarts.iter().map(Move::name));
+        self.left_out.iter_mut().for_each(|left_out| left_out.partitions.retain(|name| !names.contains(name)));
+        self.left_out.retain(|left_out| !left_out.partitions.is_empty());
+
+        for BrokerImpact { broker_id, after, .. } in &mut self.brokers {
+            for m in &restarts {
+                after.replicas += usize::from(m.to.contains(broker_id));
+                after.replicas = after.replicas.saturating_sub(usize::from(m.from.contains(broker_id)));
+                after.leaders += usize::from(m.to.first() == Some(broker_id));
+            }
+            if after.replicas == 0 {
+                after.bytes = after.bytes.map(|_| 0);
+            }
+        }
+        self.moves.extend(restarts.into_iter().map(|m| (m, 0)));
+    }
+
     /// Returns the moves without their sizes.
     pub fn changes(&self) -> impl Iterator<Item = &Move> + Clone {
         self.moves.iter().map(|(m, _)| m)

@@ -156,7 +156,8 @@ fn groups(cluster: &ClusterSnapshot, trust: &Trust, verdicts: Vec<GroupVerdict>)
 
 fn nodes(cluster: &ClusterSnapshot, trust: &Trust) -> NodeFacts {
     let snapshot = &cluster.snapshot;
-    let down: Vec<_> = broker_causes(cluster).into_iter().map(|cause| down_broker(&snapshot.brokers, cause)).collect();
+    let down: Vec<_> =
+        broker_causes(cluster).into_iter().map(|cause| down_broker(&snapshot.brokers, cause, cluster.now)).collect();
     let storage: Vec<_> = snapshot.brokers.iter().filter(|b| b.standing == BrokerStatus::Serves).map(storage).collect();
     let partitions = snapshot.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
     let unhealthy = partitions.filter_map(|(topic, p)| {
@@ -180,7 +181,7 @@ fn nodes(cluster: &ClusterSnapshot, trust: &Trust) -> NodeFacts {
     }
 }
 
-fn down_broker(brokers: &[BrokerSample], cause: Cause) -> DownBroker {
+fn down_broker(brokers: &[BrokerSample], cause: Cause, now: i64) -> DownBroker {
     let broker = brokers.iter().find(|b| b.id == cause.broker);
     let out = broker.and_then(|b| b.out.as_ref());
     let state = match out {
@@ -189,7 +190,7 @@ fn down_broker(brokers: &[BrokerSample], cause: Cause) -> DownBroker {
         Some(since) if since.cause == Some(OutageCause::NotRegistered) => Outage::NotRegistered,
         _ => Outage::Fenced,
     };
-    DownBroker { cause, state, since: out.map(format::since) }
+    DownBroker { cause, state, since: out.map(format::since), down_ms: out.map(|since| now - since.at) }
 }
 
 /// A sample has the usage of a single disk only once that is nearly full. Until then, the total has to do.

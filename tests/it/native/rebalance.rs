@@ -1,5 +1,6 @@
 //! Reassignments on three nodes: balancing, draining and demoting, and what a second terminal can do meanwhile.
 
+mod lost_partitions;
 mod throttles;
 mod unattended_plans;
 

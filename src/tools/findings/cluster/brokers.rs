@@ -11,6 +11,9 @@ use logbus_ops::causes::Cause;
 use logbus_ops::evidence::UNREACHABLE_CAUSES;
 use logbus_ops::health::addresses::{BrokenAddress, Obstacle};
 
+/// A broker that is down for longer than this is probably not just restarting.
+const MAX_RESTART_MS: i64 = 5 * 60 * 1000;
+
 /// A broker that is down.
 #[derive(Debug)]
 pub struct DownBroker {
@@ -20,6 +23,8 @@ pub struct DownBroker {
     pub state: Outage,
     /// A phrase such as `since 12:22:14Z`.
     pub since: Option<String>,
+    /// How long it has been down at least. A cluster forgets that after a while.
+    pub down_ms: Option<i64>,
 }
 
 impl DownBroker {
@@ -37,8 +42,8 @@ pub(super) fn down(broker: &DownBroker, attributed: Impact, partitions: &[Unheal
         Outage::Unreachable | Outage::UnreachableFromHere => {
             ("unreachable", format!("restart broker {id}, or restore its network"))
         }
-        Outage::Fenced => ("fenced", format!("start broker {id}, or restart it if it hangs")),
-        Outage::NotRegistered => ("down", format!("start broker {id}, or restart it if it hangs")),
+        Outage::Fenced => ("fenced", start_or_decommission(id, broker.down_ms)),
+        Outage::NotRegistered => ("down", start_or_decommission(id, broker.down_ms)),
     };
 
     // A drained broker may be stopped on purpose.
@@ -56,6 +61,15 @@ pub(super) fn down(broker: &DownBroker, attributed: Impact, partitions: &[Unheal
         evidence: Evidence::Broker { state, impact, topics_without_spare_replica },
         ..Finding::new(Kind::BrokerDown, Subject::Broker(id), severity, cause, next)
     }
+}
+
+/// Returns the advice for a stopped broker. The command is only a preview, which names the partitions that would be lost.
+fn start_or_decommission(id: i32, down_ms: Option<i64>) -> String {
+    let start = format!("start broker {id}, or restart it if it hangs");
+    if down_ms.is_some_and(|ms| ms < MAX_RESTART_MS) {
+        return start;
+    }
+    format!("{start}; if it is gone for good, run `{}`", SuggestedCommand::new("brokers decommission").arg(id))
 }
 
 /// Returns the topics that are under min ISR although only this broker is missing.

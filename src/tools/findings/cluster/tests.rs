@@ -18,7 +18,7 @@ fn lines(nodes: &NodeFacts) -> Vec<String> {
 fn with_silent_broker(liveness: Liveness) -> NodeFacts {
     let cause = Cause { broker: 3, what: "is unreachable".into(), liveness: Some(liveness), ..Cause::default() };
     let state = if liveness == Liveness::Running { Outage::UnreachableFromHere } else { Outage::Unreachable };
-    NodeFacts { down: vec![DownBroker { cause, state, since: None }], ..NodeFacts::default() }
+    NodeFacts { down: vec![DownBroker { cause, state, since: None, down_ms: None }], ..NodeFacts::default() }
 }
 
 fn address(obstacle: Obstacle) -> BrokenAddress {
@@ -46,11 +46,23 @@ fn a_failed_log_directory_explains_its_partitions() {
 fn a_dead_broker_names_the_topics_that_need_every_replica() {
     let effects = |out: &[i32]| {
         let cause = Cause { broker: 3, replicas: 1, ..Cause::default() };
-        let down = vec![DownBroker { cause, state: Outage::Fenced, since: None }];
+        let down = vec![DownBroker { cause, state: Outage::Fenced, since: None, down_ms: None }];
         lines(&NodeFacts { down, partitions: vec![partition(out, false, true)], ..NodeFacts::default() }).remove(0)
     };
     assert!(effects(&[3]).ends_with("acks=all fails on t, where min.insync.replicas needs every replica"));
     assert!(effects(&[2, 3]).ends_with("1 partition under min ISR"));
+}
+
+#[test]
+fn a_decommission_is_offered_unless_the_broker_has_just_stopped() {
+    let is_offered = |state, down_ms| {
+        let cause = Cause { broker: 3, replicas: 1, ..Cause::default() };
+        let nodes = NodeFacts { down: vec![DownBroker { cause, state, since: None, down_ms }], ..NodeFacts::default() };
+        findings(&nodes, &Investigation::default(), 85.0)[0].next.ends_with("`logbus brokers decommission 3`")
+    };
+
+    assert!(is_offered(Outage::Fenced, Some(600_000)) && is_offered(Outage::NotRegistered, None));
+    assert!(!is_offered(Outage::Fenced, Some(60_000)) && !is_offered(Outage::Unreachable, Some(600_000)));
 }
 
 #[test]
@@ -102,7 +114,7 @@ fn a_wrong_address_replaces_the_unreachable_broker_but_a_missing_network_does_no
 fn a_dead_broker_does_not_hide_other_causes() {
     let cause = Cause { broker: 3, replicas: 1, ..Cause::default() };
     let nodes = NodeFacts {
-        down: vec![DownBroker { cause, state: Outage::Fenced, since: None }],
+        down: vec![DownBroker { cause, state: Outage::Fenced, since: None, down_ms: None }],
         partitions: vec![partition(&[2, 3], false, false), partition(&[1], true, true), partition(&[], false, true)],
         ..NodeFacts::default()
     };

@@ -182,7 +182,7 @@ def drain_and_rebalance(c: Check) -> None:
 @row("brokers decommission")
 def plan_decommission(c: Check) -> None:
     output = c.run("brokers decommission 3", cluster_acl=True, exit=1)
-    c.matches(output.err, "not enough brokers")
+    c.matches(output.err, "would be lost with broker 3: .*other-solo-0" if c.down else "not enough brokers")
 
 
 @row("report failures")

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::drain::{CommonArgs, distinct};
-use crate::actions::{Actions, print_notes};
+use crate::actions::{Actions, print_notes, print_warnings};
 use crate::error::{CliError, Exit};
 use crate::note;
 use crate::output::print_out;
-use logbus_actions::brokers::UnregisterBrokers;
+use logbus_actions::brokers::{GiveUpPartitions, UnregisterBrokers};
 use logbus_actions::configs::AlterConfigs;
 use logbus_actions::partitions::Goal;
 use logbus_actions::partitions::reassign::named;
@@ -27,6 +27,9 @@ pub(crate) struct Args {
     /// Broker IDs; the brokers may already be down
     #[arg(value_name = "ID", required = true)]
     brokers: Vec<i32>,
+    /// Give up the records of the partitions that only these stopped brokers have, and restart those partitions empty
+    #[arg(long)]
+    accept_loss: bool,
     #[command(flatten)]
     common: CommonArgs,
 }
@@ -60,12 +63,21 @@ impl Args {
             )));
         }
         state.warn_about_quorum();
+
+        let give_up = || GiveUpPartitions {
+            brokers: brokers.clone(),
+            accepts_loss: self.accept_loss,
+            constraints: carrying.action(goal.clone()).constraints,
+        };
+        let (loss, restarts) = connect.act(give_up(), Mode::Preview)?;
         if !execute {
-            let exit = carrying.preview(connect, output, goal)?.exit;
+            print_warnings(&loss);
+            let exit = carrying.preview_after(connect, output, goal, restarts.moves)?.exit;
             if output.is_table() {
                 let cordon = (!state.to_cordon.is_empty()).then(|| format!("cordon {}", named(&state.to_cordon)));
                 let unregister = state.quorum.as_ref().map(|_| format!("unregister {} once stopped", named(&brokers)));
-                let steps = cordon.into_iter().chain(unregister).map(|step| format!("would {step}\n"));
+                let steps = cordon.into_iter().chain(unregister).map(|step| format!("would {step}"));
+                let steps = loss.lines.into_iter().chain(steps).map(|line| line + "\n");
                 print_out(&format!(
                     "{}Nothing was changed: add --execute to decommission.\n",
                     String::from_iter(steps)
@@ -73,12 +85,29 @@ impl Args {
             }
             return Ok(exit);
         }
-        // A drain that is impossible must not leave the brokers cordoned.
-        let (preview, _) = connect.act(carrying.action(goal.clone()), Mode::Preview)?;
-        preview.blocked.or(preview.denied).map_or(Ok(()), Err)?;
+
+        // A drain that is impossible must not leave the brokers cordoned, or cost records. It cannot be planned while
+        // the restarts of an interrupted run are in progress.
+        if !restarts.is_resumed {
+            let (preview, _) = connect.act(carrying.action(goal.clone()), Mode::Preview)?;
+            preview.blocked.or(preview.denied).map_or(Ok(()), Err)?;
+        }
+        loss.denied.filter(|_| loss.has_changes).map_or(Ok(()), Err)?;
         self.common.cordon(&state)?;
+
         let mut actions = Actions::new(output, "move", "partition", false)?;
-        let mut exit = carrying.move_replicas(connect, goal, &mut actions)?.exit;
+        let mut to_drain = state.to_drain;
+        if loss.has_changes {
+            let (report, _) = connect.act(give_up(), Mode::Run(Consent::from_flag(self.accept_loss)))?;
+            actions.report_as("give up", &report)?;
+            if report.errors().next().is_some() {
+                return actions.finish("");
+            }
+            // An older cluster does not know a stopped broker that has no replica left.
+            to_drain = connect.run(async |cluster| State::read(&cluster, &brokers).await)?.to_drain;
+        }
+
+        let mut exit = carrying.move_replicas(connect, Goal::Drain(to_drain), &mut actions)?.exit;
         if exit == Exit::Done {
             exit = self.common.unregister(&brokers, &mut actions)?;
         }

@@ -10,15 +10,15 @@ use crate::actions::{Actions, print_notes};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use logbus_actions::partitions::reassign::{by_name, summary};
+use logbus_actions::partitions::reassign::{by_name, left_out_errors, summary};
 use logbus_actions::partitions::throttle::down_broker_lines;
 use logbus_actions::partitions::{Goal, Reassign, Reassignment};
 use logbus_actions::{Consent, Mode, Report, Undo};
 use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, plural};
-use logbus_planner::Plan;
 use logbus_planner::schedule::DEFAULT_MOVES_PER_BROKER;
+use logbus_planner::{Move, Plan};
 use logbus_reassignment::{AtEnd, Execution, Outcome, Pace, Session};
 
 pub use logbus_actions::partitions::throttle::parse_rate;
@@ -121,14 +121,32 @@ impl ExecuteArgs {
     pub fn preview(&self, connect: &ConnectionArgs, output: &Output, goal: Goal) -> Result<Ran, CliError> {
         let is_resume = matches!(goal, Goal::Resume);
         let (report, planned) = connect.act(self.action(goal), Mode::Preview)?;
+        ExecuteArgs::show_preview(&report, planned, is_resume, output)
+    }
+
+    /// Shows the plan of a drain, together with the moves that restart its lost partitions beforehand.
+    pub fn preview_after(
+        &self,
+        connect: &ConnectionArgs,
+        output: &Output,
+        goal: Goal,
+        restarts: Vec<Move>,
+    ) -> Result<Ran, CliError> {
+        let (mut report, mut planned) = connect.act(self.action(goal), Mode::Preview)?;
+        planned.plan.add_restarts(restarts);
+        report.problems = left_out_errors(&planned.plan);
+        ExecuteArgs::show_preview(&report, planned, false, output)
+    }
+
+    fn show_preview(report: &Report, planned: Reassignment, is_resume: bool, output: &Output) -> Result<Ran, CliError> {
         if planned.is_resumed {
             note!("note: these are the remaining moves of an interrupted reassignment");
         }
         match is_resume && !report.has_changes && output.is_table() {
-            true => crate::actions::print_lines(&report, None)?,
+            true => crate::actions::print_lines(report, None)?,
             false => impact::show(&planned.plan, planned.rate(), output)?,
         }
-        Ok(Ran::of(print_notes(&report), planned))
+        Ok(Ran::of(print_notes(report), planned))
     }
 
     /// Runs a reassignment, and prints its result.

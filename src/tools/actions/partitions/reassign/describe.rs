@@ -71,7 +71,8 @@ pub fn left_out_errors(plan: &Plan) -> Vec<ActionError> {
         );
         ActionError::blocked(
             message,
-            "`logbus isr` shows which replicas are missing; run the command again when they are back",
+            "`logbus isr` shows which replicas are missing; run the command again when they are back, or \
+             `logbus brokers decommission` for a broker that is gone for good",
         )
     };
     plan.left_out.iter().map(error).collect()
