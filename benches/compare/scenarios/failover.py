@@ -19,7 +19,8 @@ to 500 partitions, which needs 20 GB of disk space. In `slow-writes`, each write
 `slow-syncs`, `throttled` and `packet-loss` hit such a node too: its syncs take 2 s, it is paused for 80% of the time, or
 its link loses 25% of the packets. librdkafka clients with default configs run meanwhile. An idempotent producer sends
 200 records per second, and 12 groups and 12 transactional producers each commit once a second. The figures cover the
-15 seconds before the fault, and the 15 seconds that begin ten seconds after it.
+15 seconds before the fault, and the 15 seconds that begin ten seconds after it. The percentages are the
+turns that succeed within five seconds. A client misses its turn while its last commit still waits.
 
 Nothing else should run meanwhile.
 """
