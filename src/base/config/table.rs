@@ -225,6 +225,7 @@ mod tests {
                 ("broker", "logbus.audit.events"),
                 ("broker", "logbus.audit.file"),
                 ("broker", "logbus.audit.lines.per.minute"),
+                ("broker", "logbus.broker.demotion.enable"),
                 ("broker", "logbus.log.dir.hang.timeout.ms"),
                 ("broker", "logbus.log.set.aside.retention.ms"),
                 ("broker", "logbus.log.writeback.enable"),

@@ -9,9 +9,9 @@ mod control_plane;
 mod disk_probe;
 mod health;
 mod host_name;
-mod hung_disk;
 mod listeners;
 mod metadata_plane;
+mod peer_probes;
 pub mod preflight;
 mod registration;
 mod settings;
@@ -19,6 +19,7 @@ mod sockets;
 mod storage;
 mod supervisor;
 mod threads;
+mod withdrawal;
 mod zookeeper;
 
 use std::io;

@@ -13,6 +13,7 @@ mod client_quotas;
 mod configs;
 mod decision;
 mod default_replication;
+mod demotion;
 mod directories;
 mod edits;
 mod elections;
@@ -44,6 +45,7 @@ pub use default_replication::{
     CLUSTER_MIN_ISR, FULL_REPLICATION, MIN_ISR, TOPIC_MIN_ISR, adapt_min_isr, default_min_isr,
     default_replication_factor, hides_cluster_min_isr, reassigned_topics,
 };
+pub use demotion::{DemotionChange, DemotionManager, has_lasting_delay};
 pub use directories::assign_replicas_to_dirs;
 pub use features::changes_metadata_format;
 pub use features::{QuorumFacts, update_features};

@@ -7,6 +7,7 @@
 mod apply;
 mod changes;
 mod cluster;
+mod demotion;
 mod features;
 mod image;
 mod loader;
@@ -18,6 +19,7 @@ mod topics;
 pub use apply::ApplyError;
 pub use changes::{LocalChange, MetadataChanges};
 pub use cluster::{BrokerRegistration, Endpoint};
+pub use demotion::{Demotion, DemotionCause};
 pub(crate) use features::METADATA_VERSION_FEATURE;
 pub use features::{
     ELR_FEATURE, FeatureRange, GROUP_FEATURE, KRAFT_FEATURE, LATEST_METADATA_VERSION, SHARE_FEATURE, STREAMS_FEATURE,

@@ -303,13 +303,14 @@ impl PartitionState {
     ) -> Result<Fetched, ErrorCode> {
         let unknown_replica =
             if fetch.knows_epoch { ErrorCode::UnknownLeaderEpoch } else { ErrorCode::NotLeaderOrFollower };
+        let min_isr = self.effective_min_isr(rules.min_insync);
         let leader_state = self.leader_state.as_mut().ok_or(unknown_replica)?;
         leader_state.record_fetch(fetch, eligibility, log.end, now).ok_or(unknown_replica)??;
 
         let proposal = if fetch.log_start == FollowerFetch::OUT_OF_SPACE {
             leader_state.shrink(self.local_id, &self.assignment, log.end, rules.max_lag_ms, now)
         } else {
-            leader_state.expand(fetch.follower, self.local_id, &self.assignment, self.high_watermark)
+            leader_state.expand(fetch.follower, self.local_id, &self.assignment, self.high_watermark, min_isr)
         };
         let advanced = self.advance(log.counted, rules, now);
         Ok(Fetched { advanced, proposal })
@@ -323,6 +324,12 @@ impl PartitionState {
     /// Proposes an ISR without the replicas that have not caught up within `replica.lag.time.max.ms`.
     pub fn shrink(&mut self, log_end: Offset, rules: IsrRules, now: TimestampMs) -> Option<IsrProposal> {
         self.leader_state.as_mut()?.shrink(self.local_id, &self.assignment, log_end, rules.max_lag_ms, now)
+    }
+
+    /// Proposes an ISR without the demoted followers, as far as `min.insync.replicas` allows.
+    pub fn shrink_demoted(&mut self, rules: IsrRules, is_demoted: impl Fn(BrokerId) -> bool) -> Option<IsrProposal> {
+        let min_isr = self.effective_min_isr(rules.min_insync);
+        self.leader_state.as_mut()?.shrink_demoted(self.local_id, &self.assignment, min_isr, is_demoted)
     }
 
     /// Returns whether this leader has proposed an ISR, and does not know the outcome yet.

@@ -27,8 +27,11 @@ use crate::support::node_cluster::NodeCluster;
 use crate::support::syscall_fault::InjectedFault;
 use crate::support::test_client::{TestClient, batch_of, code};
 
-/// With these configs, no timeout ends a wait for a replica.
-const NO_TIMEOUTS: &str = "replica.lag.time.max.ms=600000\nbroker.session.timeout.ms=600000";
+/// With these configs, neither a timeout nor a demotion ends a wait for a replica.
+const NO_TIMEOUTS: &str =
+    "replica.lag.time.max.ms=600000\nbroker.session.timeout.ms=600000\nlogbus.broker.demotion.enable=false";
+/// With these, only a demotion does.
+const ONLY_DEMOTIONS: &str = "replica.lag.time.max.ms=600000\nbroker.session.timeout.ms=600000";
 const SHORT_HANG_TIMEOUT: &str = "logbus.log.dir.hang.timeout.ms=2000\nbroker.heartbeat.interval.ms=200";
 /// A write that is blocked for this long is slow, and is logged.
 const BLOCKED_TIME: Duration = Duration::from_millis(1100);
@@ -338,8 +341,30 @@ fn closes_connections(address: &str) -> bool {
 }
 
 #[test]
-fn a_broker_with_a_hung_disk_is_fenced_until_the_disk_responds() {
-    let cluster = NodeCluster::start(3, &format!("{NO_TIMEOUTS}\n{SHORT_HANG_TIMEOUT}"));
+fn a_broker_with_a_hung_disk_is_demoted_until_it_has_kept_up() {
+    let cluster = NodeCluster::start(3, ONLY_DEMOTIONS);
+    cluster.tool("topics create t --assignment 2:0:1");
+    cluster.tool("topics create needed --assignment 2:0 -c min.insync.replicas=2");
+    cluster.produce(2, "t", b"first");
+
+    let Some(fault) = stall_disk(&cluster.nodes[2], false) else { return };
+    assert!(wait_until(|| cluster.isr(1, "t") == [0, 1]));
+    cluster.produce(0, "t", b"second");
+    assert_eq!((leader_and_epoch(&cluster, "needed").0, cluster.isr(1, "needed").len()), (0, 2));
+
+    // It keeps fetching.
+    let records = |node: usize| fs::read(first_segment(&cluster.nodes[node], "t")).unwrap();
+    assert!(wait_until(|| records(2) == records(0)));
+
+    drop(fault);
+    cluster.wait_for_isr("t", &[0, 1, 2]);
+}
+
+#[test]
+fn a_demoted_broker_that_cannot_apply_metadata_refuses_clients_until_it_has_caught_up() {
+    let broker = |id| NodeBuilder::broker(id).properties(ONLY_DEMOTIONS);
+    let combined = NodeBuilder::combined(0).properties(ONLY_DEMOTIONS);
+    let cluster = NodeCluster::of([combined, broker(1), broker(2)]);
     let hung = &cluster.nodes[2];
     cluster.tool("topics create t --assignment 2:0:1");
     cluster.produce(2, "t", b"first");
@@ -347,24 +372,41 @@ fn a_broker_with_a_hung_disk_is_fenced_until_the_disk_responds() {
     let mut silent_client = TcpStream::connect(cluster.address(2)).unwrap();
     silent_client.set_read_timeout(Some(test_timeout())).unwrap();
 
-    let Some(fault) = stall_disk(hung, false) else { return };
-    cluster.wait_for_isr("t", &[0, 1]);
+    let Some(fault) = stall_disk(hung, true) else { return };
+    assert!(wait_until(|| cluster.isr(1, "t") == [0, 1]));
     cluster.produce(0, "t", b"second");
-    hung.wait_for_status("degraded");
 
-    // It may not know that others have taken over, so it must not respond to clients.
+    // It does not know that others have taken over, so it must not respond to clients.
     assert_eq!(silent_client.read(&mut [0]).unwrap(), 0);
     assert!(closes_connections(cluster.address(2)));
 
     drop(fault);
-    cluster.wait_for_isr("t", &[0, 1, 2]);
-    hung.wait_for_status("ready");
     assert!(wait_until(|| !closes_connections(cluster.address(2))));
 }
 
 #[test]
+fn a_paused_broker_is_demoted_and_rejoins_an_isr_that_needs_it() {
+    let broker = |id| NodeBuilder::broker(id).properties(ONLY_DEMOTIONS);
+    let combined = NodeBuilder::combined(0).properties(ONLY_DEMOTIONS);
+    let mut cluster = NodeCluster::of([combined, broker(1), broker(2)]);
+    cluster.tool("topics create t --assignment 2:0:1");
+    cluster.produce(2, "t", b"first");
+
+    let pid = cluster.nodes[2].pid().to_string();
+    let signal = |name: &str| assert!(Command::new("kill").args([name, &pid]).status().unwrap().success());
+    signal("-STOP");
+    let has_left = wait_until(|| cluster.isr(1, "t") == [0, 1]);
+    signal("-CONT");
+    assert!(has_left);
+
+    cluster.nodes[1].stop();
+    assert!(wait_until(|| cluster.isr(0, "t") == [0, 2]));
+    cluster.produce(0, "t", b"second");
+}
+
+#[test]
 fn a_stall_of_every_disk_ends_by_itself_and_moves_no_leader() {
-    let cluster = NodeCluster::start(3, &format!("{NO_TIMEOUTS}\n{SHORT_HANG_TIMEOUT}"));
+    let cluster = NodeCluster::start(3, &format!("{ONLY_DEMOTIONS}\nlogbus.log.dir.hang.timeout.ms=8000"));
     cluster.tool("topics create t --assignment 0:1:2");
     cluster.produce(0, "t", b"first");
 
@@ -386,13 +428,12 @@ fn a_stall_of_every_disk_ends_by_itself_and_moves_no_leader() {
 
 #[test]
 #[ignore = "slow: make test-full"]
-fn no_broker_is_fenced_while_the_disks_of_all_brokers_hang() {
-    // With this timeout, a broker has noticed its stall before another one asks.
-    let config = format!("{NO_TIMEOUTS}\nlogbus.log.dir.hang.timeout.ms=8000");
+fn no_broker_is_demoted_while_the_disks_of_all_brokers_hang() {
+    let config = format!("{ONLY_DEMOTIONS}\nlogbus.log.dir.hang.timeout.ms=8000");
     let cluster = NodeCluster::of([
         NodeBuilder::broker(0).properties(&config),
         NodeBuilder::broker(1).properties(&config),
-        NodeBuilder::controller(101).properties(NO_TIMEOUTS),
+        NodeBuilder::controller(101).properties(ONLY_DEMOTIONS),
     ]);
     let brokers = &cluster.nodes[..2];
     create_and_write(&cluster, "t");

@@ -9,7 +9,7 @@ pub(super) const ROWS: &[Setting] = &[
     list("log.dirs").non_empty().high().doc("Comma-separated log directories, which store the partitions. If one fails, the others stay online."),
     list("cordoned.log.dirs").default("").per_broker().doc("Log directories in which no new partitions are placed."),
     long("log.dir.failure.timeout.ms").default("30000").at_least(1).low().doc("How long a broker tries to report a failed log directory to the controller before it shuts down, in milliseconds."),
-    long("logbus.log.dir.hang.timeout.ms").default("60000").at_least(0).low().doc("How long a synced test write to a log directory may take, in milliseconds. The broker is then fenced until the disk responds, and a node that is shutting down exits. With 0, the broker keeps its leaderships, as in Kafka."),
+    long("logbus.log.dir.hang.timeout.ms").default("60000").at_least(0).low().doc("How long a synced test write to a log directory may take, in milliseconds. The directory is then demoted even if other brokers are, or logbus.broker.demotion.enable is false, and a node that is shutting down exits. With 0, there is no such limit."),
     int("log.segment.bytes").default("1073741824").at_least(1048576).high().cluster_wide().doc("Size at which the active segment rolls, in bytes."),
     long("log.roll.ms").high().cluster_wide().doc("Age at which the active segment rolls even if it is not full, in milliseconds."),
     int("log.roll.hours").default("168").at_least(1).high().doc("Age at which the active segment rolls, in hours. log.roll.ms takes precedence."),

@@ -8,6 +8,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("min.insync.replicas").default("1").at_least(1).high().cluster_wide().doc("Minimum ISR size required to accept a produce request with acks=all. If it is not set, a topic with three or more replicas needs 2."),
     boolean("unclean.leader.election.enable").default("false").high().cluster_wide().doc("Allows an out-of-sync replica to become leader when no in-sync replica is left. This can lose records."),
     long("unclean.leader.election.interval.ms").default("300000").at_least(1).internal().ignored().doc("Interval between Kafka's checks for offline partitions that an unclean election can restore; logbus checks with each heartbeat."),
+    boolean("logbus.broker.demotion.enable").default("true").cluster_wide().doc("Lets the controller take the leaderships from a broker that is far slower than its peers, and lets it leave the ISRs until it keeps up."),
     long("unclean.recovery.timeout.ms").default("300000").at_least(0).doc("How long the controller waits for replicas that may have more records before it elects the most complete of the others, in milliseconds."),
     long("replica.lag.time.max.ms").default("30000").high().doc("A follower that has not caught up for this many milliseconds is removed from the ISR."),
     int("replica.fetch.max.bytes").default("1048576").at_least(0).doc("Soft limit on the data that a follower fetches per partition in one request, in bytes."),

@@ -24,6 +24,8 @@ message! {
         is_caught_up: bool,
         is_fenced: bool = true,
         should_shut_down: bool,
+        // A field of logbus, which Kafka skips.
+        is_demoted: bool [0+; tag 10000 0+],
     }
 }
 

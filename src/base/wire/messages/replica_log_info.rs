@@ -1,4 +1,4 @@
-//! BrokerHeartbeat, API key 63, with a tagged field of logbus for unclean recovery (KIP-966).
+//! BrokerHeartbeat, API key 63, with tagged fields of logbus for unclean recovery (KIP-966) and for demotions.
 //!
 //! The KIP has the controller send GetReplicaLogInfo, which Kafka does not have yet. Here brokers report the same values
 //! with their heartbeats, so a controller needs no credentials for their listeners. Kafka skips the unknown tag.
@@ -21,6 +21,31 @@ message! {
         log_infos: Option<Vec<ReplicaLogInfo>> [0+; null 0+; tag 10000 0+],
         // Set with `log_infos`, which a controller of logbus 0.8.0 otherwise ignores while ELR is disabled.
         reports_without_elr: bool [0+; tag 10001 0+],
+        delays: Option<DelayReport> [0+; null 0+; tag 10002 0+],
+    }
+    // The delays of the last seconds.
+    DelayReport {
+        // The rate of the broker's appends, as a leader and as a follower.
+        bytes_per_second: i64,
+        dirs: Vec<DirDelay>,
+        peers: Vec<PeerDelay>,
+    }
+    DirDelay {
+        // Zero for a disk that stops the whole broker.
+        directory_id: Uuid,
+        delay: Delay,
+        // Whether a write has been blocked for `logbus.log.dir.hang.timeout.ms`.
+        is_hung: bool,
+    }
+    // How much longer than usual another broker takes to respond.
+    PeerDelay {
+        broker_id: i32,
+        delay: Delay,
+    }
+    Delay {
+        // The delay that most seconds had.
+        lasting_ms: i32,
+        longest_ms: i32,
     }
     ReplicaLogInfo {
         topic_id: Uuid,
@@ -61,6 +86,7 @@ impl HeartbeatWithLogInfo {
             cordoned_log_dirs: heartbeat.cordoned_log_dirs,
             reports_without_elr: log_infos.is_some(),
             log_infos,
+            delays: None,
         }
     }
 

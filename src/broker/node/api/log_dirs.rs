@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use super::call::Call;
 use crate::runtime::broker::Broker;
-use crate::runtime::security::origin::TrafficClass;
 use crate::runtime::storage::log_dirs::LogDir;
 use logbus_model::{ErrorCode, SortRows as _, TopicName, TopicPartition};
 use logbus_state::moves::Destination;
@@ -21,16 +20,7 @@ use logbus_wire::messages::describe_log_dirs::{
 };
 
 /// Handles DescribeLogDirs. A null topic list means all topics.
-pub(crate) async fn describe(
-    broker: Arc<Broker>,
-    call: Call,
-    request: DescribeLogDirsRequest,
-) -> DescribeLogDirsResponse {
-    // A broker whose own disk hangs asks whether this one could take over.
-    if broker.replicas.has_stalled_disk() && call.origin.traffic_class(&broker.config) == TrafficClass::Brokers {
-        return DescribeLogDirsResponse { error_code: ErrorCode::KafkaStorageError.code(), ..Default::default() };
-    }
-
+pub(crate) async fn describe(broker: Arc<Broker>, _: Call, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let wanted: Option<HashMap<String, Vec<i32>>> =
         request.topics.map(|topics| topics.into_iter().map(|t| (t.topic, t.partitions)).collect());
     let dirs = broker.replicas.dirs();

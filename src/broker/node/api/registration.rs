@@ -116,17 +116,7 @@ async fn heartbeat(broker: Arc<Broker>, _: Call, request: HeartbeatWithLogInfo) 
         Ok(controller) => controller.heartbeat(request).await,
         Err(refusal) => Err(refusal),
     };
-    match outcome {
-        Ok(state) => BrokerHeartbeatResponse {
-            is_caught_up: state.caught_up,
-            is_fenced: state.fenced,
-            should_shut_down: state.should_shut_down,
-            ..BrokerHeartbeatResponse::default()
-        },
-        Err(refusal) => {
-            BrokerHeartbeatResponse { error_code: refusal.code.code(), ..BrokerHeartbeatResponse::default() }
-        }
-    }
+    outcome.unwrap_or_else(|refusal| BrokerHeartbeatResponse { error_code: refusal.code.code(), ..Default::default() })
 }
 
 /// Handles AllocateProducerIds.

@@ -1,35 +1,40 @@
 //! Watches a node's disks, quorum and registration, and stops the node when it cannot continue. A disk that hangs may
-//! return, so the broker is only fenced until it does.
+//! return, so it only reports that to the controller, with the delays of the other brokers.
 //!
 //! It runs on the control plane and never waits for a disk or a partition's lock. It measures time in ticks, so a
 //! suspended process or virtual machine does not time out when it resumes.
 
+use std::collections::VecDeque;
 use std::io;
 use std::mem::discriminant;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
 use super::disk_probe::DiskProbe;
 use super::health::NodeHealth;
-use super::hung_disk::{HungDisks, Takeover};
+use super::peer_probes::PeerProbes;
+use super::withdrawal::{Disks, Withdrawal};
 use crate::runtime::broker::Broker;
 use crate::runtime::cluster::lifecycle::Lifecycle;
 use crate::runtime::monitoring::metrics::Phase;
 use crate::runtime::storage::log_dirs::LogDir;
 use logbus_log::files::record_disk_failure;
-use logbus_model::plural;
-use logbus_state::node_health::{DiskState, ExitReason, ExitRules, NodeDirectory, NodeStatus};
+use logbus_model::{Uuid, plural};
+use logbus_state::node_health::{DelayWindow, DiskState, ExitReason, ExitRules, NodeDirectory, NodeStatus};
 use logbus_tasks::spawn_blocking;
+use logbus_wire::messages::replica_log_info::{DelayReport, DirDelay};
 
 const TICK: Duration = Duration::from_secs(1);
 /// How long a failed broker tries to move its leaderships. Without that, they move when it is fenced.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(200);
 /// A test write that takes this long is logged, because blocked appends are logged only when they end.
 const STALL_TIME: Duration = Duration::from_secs(5);
+/// The number of ticks over which the rate of appends is measured.
+const RATE_TICKS: usize = 10;
 const REGISTRATION_TIMEOUT: &str = "initial.broker.registration.timeout.ms";
 
 /// How a disk responds to its test writes.
@@ -45,6 +50,9 @@ struct WatchedDirectory {
     path: PathBuf,
     probe: DiskProbe,
     responsiveness: Responsiveness,
+    /// How long the current test write has been blocked.
+    blocked_for: Duration,
+    delays: DelayWindow,
     /// The error that it failed with, and the time since then.
     failure: Option<(String, Duration)>,
 }
@@ -56,7 +64,10 @@ pub(super) struct Supervisor {
     rules: ExitRules,
     metadata_dir: PathBuf,
     dirs: Vec<WatchedDirectory>,
-    takeover: Takeover,
+    probes: PeerProbes,
+    /// The bytes that had been appended at each of the last ticks.
+    appended: VecDeque<(Instant, u64)>,
+    withdrawal: Withdrawal,
     registering_for: Duration,
     logged_status: NodeStatus,
 }
@@ -87,7 +98,9 @@ impl Supervisor {
             },
             metadata_dir,
             dirs: paths.into_iter().map(|path| WatchedDirectory::start(broker, path)).collect::<io::Result<_>>()?,
-            takeover: Takeover::default(),
+            probes: PeerProbes::default(),
+            appended: VecDeque::new(),
+            withdrawal: Withdrawal::default(),
             registering_for: Duration::ZERO,
             logged_status: NodeStatus::Ready,
         };
@@ -123,6 +136,10 @@ impl Supervisor {
             if let Some(reason) = self.check_registration(elapsed) {
                 break (reason, None);
             }
+            if has_ticked {
+                self.report_delays();
+                self.withdraw_if_sick();
+            }
             self.log_status();
         };
         let recorded = spawn_blocking(move || suspect_dir.as_deref().map(record_disk_failure));
@@ -147,17 +164,6 @@ impl Supervisor {
         };
         let dirs: Vec<NodeDirectory> = self.dirs.iter_mut().map(describe).collect();
 
-        let is_blocked =
-            |dir: &NodeDirectory| matches!(dir.state, DiskState::Online { blocked_for } if !blocked_for.is_zero());
-        self.broker.replicas.set_stalled_disk(dirs.iter().any(is_blocked));
-
-        let hung_dirs = || self.dirs.iter().filter(|dir| dir.responsiveness == Responsiveness::Hung);
-        let hung = HungDisks {
-            any: hung_dirs().next().is_some(),
-            metadata_log: hung_dirs().any(|dir| dir.path == self.metadata_dir),
-        };
-        self.takeover.update(&self.broker, self.lifecycle.as_ref(), hung);
-
         // A shutdown would wait for a hung disk forever.
         let hang_timeout = self.rules.hang_timeout.filter(|_| self.health.is_stopping());
         let rules = ExitRules { hang_timeout, ..self.rules };
@@ -166,6 +172,52 @@ impl Supervisor {
         let registration = image.broker(self.broker.id).filter(|broker| Some(broker.epoch) == epoch);
         let (index, reason) = rules.check(&dirs, registration.map(Arc::as_ref))?;
         Some((self.dirs[index].explain(reason), self.dirs[index].path.clone()))
+    }
+
+    /// Ends a second, and gives the recent delays of the disks and of the other brokers to the next heartbeat.
+    fn report_delays(&mut self) {
+        let replicas = &self.broker.replicas;
+        let is_withdrawn = *replicas.withdrawn().borrow();
+
+        let mut dirs = Vec::new();
+        for dir in &mut self.dirs {
+            replicas.set_test_write_age(&dir.path, dir.blocked_for);
+            let test_write = dir.probe.take_write_time().max(dir.blocked_for);
+            dir.delays.push(replicas.take_write_delay(&dir.path).max(test_write));
+
+            // A broker that cannot apply metadata cannot serve its other directories either.
+            let stops_broker = dir.is_stalled() && (is_withdrawn || dir.path == self.metadata_dir);
+            let id = if stops_broker { Some(Uuid::ZERO) } else { replicas.dirs().at(&dir.path).map(LogDir::id) };
+            if let Some(directory_id) = id.filter(|_| dir.failure.is_none()) {
+                let is_hung = dir.responsiveness == Responsiveness::Hung;
+                dirs.push(DirDelay { directory_id, delay: dir.delays.delay(), is_hung });
+            }
+        }
+
+        let Some(lifecycle) = &self.lifecycle else { return };
+        let appended = self.broker.metrics.produced_bytes() + self.broker.replication.stats().appended_bytes();
+        self.appended.push_back((Instant::now(), appended));
+        if self.appended.len() > RATE_TICKS {
+            self.appended.pop_front();
+        }
+        let (since, earlier) = self.appended[0];
+        let recent_bytes = appended.saturating_sub(earlier);
+
+        let peers = self.probes.tick(&self.broker, recent_bytes > 0);
+        let bytes_per_second = (recent_bytes / since.elapsed().as_secs().max(1)).cast_signed();
+        lifecycle.report_delays(DelayReport { bytes_per_second, dirs, peers });
+    }
+
+    fn withdraw_if_sick(&mut self) {
+        let hangs = |dir: &WatchedDirectory| dir.responsiveness == Responsiveness::Hung;
+        let metadata_dir = self.dirs.iter().find(|dir| dir.path == self.metadata_dir);
+        let disks = Disks {
+            any_is_stalled: self.dirs.iter().any(WatchedDirectory::is_stalled),
+            any_hangs: self.dirs.iter().any(hangs),
+            metadata_log_is_stalled: metadata_dir.is_some_and(WatchedDirectory::is_stalled),
+            metadata_log_hangs: metadata_dir.is_some_and(hangs),
+        };
+        self.withdrawal.tick(&self.broker, self.lifecycle.as_ref(), disks);
     }
 
     /// Returns the fatal error of a broker that did not register in time.
@@ -200,6 +252,8 @@ impl Supervisor {
             }
             NodeStatus::NoController => warn!("not ready: the metadata quorum has no reachable leader"),
             NodeStatus::Fenced => warn!("not ready: waiting to be unfenced"),
+            NodeStatus::Demoted => warn!("not ready: this broker is demoted until it has kept up for a while"),
+            NodeStatus::Stalled => warn!("not ready: writes wait for a disk, and none completes"),
             NodeStatus::Unregistered => error!(
                 "this broker was unregistered, or another process uses its node.id; restart it to register again"
             ),
@@ -216,7 +270,18 @@ impl WatchedDirectory {
                 replicas.fail_dir(&log_dir, error);
             }
         })?;
-        Ok(WatchedDirectory { path, probe, responsiveness: Responsiveness::Responsive, failure: None })
+        Ok(WatchedDirectory {
+            path,
+            probe,
+            responsiveness: Responsiveness::Responsive,
+            blocked_for: Duration::ZERO,
+            delays: DelayWindow::default(),
+            failure: None,
+        })
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.responsiveness != Responsiveness::Responsive
     }
 
     /// Advances the directory's clock. `error` is the one that took it offline, if any.
@@ -238,8 +303,10 @@ impl WatchedDirectory {
     fn update_responsiveness(&mut self, state: DiskState, hang_timeout: Option<Duration>) {
         let DiskState::Online { blocked_for } = state else {
             self.responsiveness = Responsiveness::Responsive;
+            self.blocked_for = Duration::ZERO;
             return;
         };
+        self.blocked_for = blocked_for;
 
         let responsiveness = if hang_timeout.is_some_and(|timeout| blocked_for >= timeout) {
             Responsiveness::Hung

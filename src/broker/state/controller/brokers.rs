@@ -94,6 +94,7 @@ pub fn register_broker(
         // The controller's own image must not have what the record's version cannot store.
         log_dirs: if ctx.image.features().assigns_directories() { request.log_dirs.clone() } else { Vec::new() },
         cordoned_log_dirs: kept.and_then(|broker| broker.cordoned_log_dirs.clone()),
+        demotion: None,
     }));
     Ok(Decision { records, answer: epoch })
 }
@@ -220,7 +221,9 @@ fn next_state(
         (false, false, true) => {
             // A partition whose only replica is on this broker keeps its leader until the end. No other broker can take
             // over, so there is nothing to wait for.
-            if sessions.may_shut_down(id) && (!in_shutdown || !leads()) {
+            // A demoted broker may be unable to replay anything.
+            let is_awaited = |other| ctx.image.broker(other).is_none_or(|other| other.demotion.is_none());
+            if sessions.may_shut_down(id, is_awaited) && (!in_shutdown || !leads()) {
                 fence(&mut response, &mut records, true);
             }
         }

@@ -14,6 +14,11 @@ pub(super) fn is_acceptable_leader(image: &MetadataImage, partition: &PartitionI
     image.is_active(id) && image.is_replica_online(partition, id)
 }
 
+/// Returns whether a broker may keep a leadership, or get it from a preferred election.
+pub(super) fn is_preferable_leader(image: &MetadataImage, partition: &PartitionImage, id: BrokerId) -> bool {
+    is_acceptable_leader(image, partition, id) && (id == partition.leader || !image.is_demoted(partition, id))
+}
+
 /// Returns the `min.insync.replicas` of a topic, which may exceed its replication factor.
 pub(super) fn configured_min_isr(ctx: &Context<'_>, topic: &str) -> usize {
     ctx.topic_setting(topic, MIN_ISR).and_then(|v| v.trim().parse().ok()).unwrap_or(1)

@@ -3,7 +3,7 @@
 use smallvec::SmallVec;
 
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
-use super::edits::{TopicEdits, is_acceptable_leader};
+use super::edits::{TopicEdits, is_preferable_leader};
 use super::elections::{Election, PartitionEdit, Target};
 use super::partitions::default_directory;
 use super::unclean_recovery::UncleanRecoveryManager;
@@ -139,7 +139,7 @@ impl<'a> TopicElections<'a> {
             return Err(ErrorCode::ElectionNotNeeded.into());
         }
         let image = self.ctx.image;
-        let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(image, partition, id);
+        let acceptable = |partition: &PartitionImage, id: BrokerId| is_preferable_leader(image, partition, id);
         // Most partitions in a large request need no election, so read the topic config lazily.
         let edits = self.edits.get_or_insert_with(|| TopicEdits::new(self.ctx, topic));
         let record = match election {
@@ -223,7 +223,7 @@ impl ElectionScan {
             self.remaining.extend(ctx.image.topics().map(|topic| topic.id));
             self.remaining.reverse();
         }
-        let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(ctx.image, partition, id);
+        let acceptable = |partition: &PartitionImage, id: BrokerId| is_preferable_leader(ctx.image, partition, id);
         let mut records = Vec::new();
         while let Some(id) = self.remaining.pop() {
             let Some(topic) = ctx.image.topic_by_id(id) else { continue };

@@ -14,16 +14,22 @@ use logbus_wire::records::metadata::MetadataRecord;
 
 /// Returns a placer that uses stopped brokers as a last resort, so that a restart does not cost a new partition a replica.
 pub(super) fn placer(image: &MetadataImage, factor: usize, seed: u64) -> Placer {
-    let running = placer_of(image.brokers().filter(|broker| !broker.in_controlled_shutdown), seed);
-    if running.broker_count() >= factor { running } else { placer_of(image.brokers(), seed) }
+    let running = placer_of(image, image.brokers().filter(|broker| !broker.in_controlled_shutdown), seed);
+    if running.broker_count() >= factor { running } else { placer_of(image, image.brokers(), seed) }
 }
 
-fn placer_of<'a>(brokers: impl Iterator<Item = &'a Arc<BrokerRegistration>>, seed: u64) -> Placer {
+fn placer_of<'a>(
+    image: &MetadataImage,
+    brokers: impl Iterator<Item = &'a Arc<BrokerRegistration>>,
+    seed: u64,
+) -> Placer {
+    let avoids_demoted = image.brokers().any(|broker| broker.is_active() && broker.demotion.is_none());
+
     let usable = brokers.filter(|broker| !broker.is_cordoned());
     let usable = usable.map(|broker| UsableBroker {
         id: broker.id,
         rack: broker.rack.as_deref().map(str::to_owned),
-        fenced: broker.fenced || broker.in_controlled_shutdown,
+        fenced: !broker.is_active() || (avoids_demoted && broker.demotion.is_some()),
     });
     Placer::new(usable, seed)
 }

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use logbus_model::{BrokerId, Offset, TimestampMs};
 
+/// A controller that misses a deadline by this much has been stalled.
+const MIN_STALL_MS: i64 = 1_000;
+
 #[derive(Clone, Copy, Debug)]
 struct Session {
     last_contact: TimestampMs,
@@ -72,6 +75,11 @@ impl BrokerSessions {
         self.sessions.get(&id).is_some_and(|s| s.contacted && now - s.last_contact < self.timeout_ms)
     }
 
+    /// Returns whether a broker has made contact, and is not late with its next heartbeat.
+    pub(super) fn is_prompt(&self, id: BrokerId, now: TimestampMs) -> bool {
+        self.sessions.get(&id).is_some_and(|s| s.contacted && now - s.last_contact < self.timeout_ms / 3)
+    }
+
     /// Returns whether this controller knows a broker only from the log. It may have crashed with the last controller.
     pub(super) fn is_unheard(&self, id: BrokerId) -> bool {
         self.sessions.get(&id).is_some_and(|session| !session.contacted)
@@ -84,11 +92,19 @@ impl BrokerSessions {
         }
     }
 
-    /// Returns whether every active broker has replayed the records that moved leadership away from `id`.
-    pub(crate) fn may_shut_down(&self, id: BrokerId) -> bool {
+    /// Returns whether every active broker that `is_awaited` has replayed the records that moved leadership away from `id`.
+    pub(crate) fn may_shut_down(&self, id: BrokerId, is_awaited: impl Fn(BrokerId) -> bool) -> bool {
         let Some(until) = self.sessions.get(&id).and_then(|s| s.shutdown_offset) else { return true };
-        let others = self.sessions.iter().filter(|(other, s)| **other != id && !s.fenced);
+        let others = self.sessions.iter().filter(|(other, s)| **other != id && !s.fenced && is_awaited(**other));
         others.map(|(_, s)| s.metadata_offset).min().is_none_or(|lowest| lowest >= until)
+    }
+
+    /// Does not count the time against the brokers in which the controller itself did not run, and so read no heartbeats.
+    pub fn discount_stall(&mut self, now: TimestampMs) {
+        let stall_ms = self.next_deadline().map_or(0, |deadline| now - deadline);
+        if stall_ms >= MIN_STALL_MS {
+            self.sessions.values_mut().for_each(|s| s.last_contact = (s.last_contact + stall_ms).min(now));
+        }
     }
 
     /// Returns the unfenced brokers whose sessions have expired.
@@ -167,8 +183,22 @@ mod tests {
         sessions.touch(BrokerId(1), false, Offset(10), TimestampMs(0));
         sessions.touch(BrokerId(2), false, Offset(10), TimestampMs(0));
         sessions.begin_shutdown(BrokerId(1), Offset(20));
-        assert!(!sessions.may_shut_down(BrokerId(1)));
+        assert!(!sessions.may_shut_down(BrokerId(1), |_| true));
+        assert!(sessions.may_shut_down(BrokerId(1), |_| false));
         sessions.touch(BrokerId(2), false, Offset(20), TimestampMs(1));
-        assert!(sessions.may_shut_down(BrokerId(1)));
+        assert!(sessions.may_shut_down(BrokerId(1), |_| true));
+    }
+
+    #[test]
+    fn a_stall_of_the_controller_expires_no_session_and_a_silent_broker_still_expires() {
+        let mut sessions = BrokerSessions::new(9_000);
+        sessions.touch(BrokerId(1), false, Offset(0), TimestampMs(0));
+
+        sessions.discount_stall(TimestampMs(12_000));
+        assert_eq!(sessions.expired(TimestampMs(12_000)), []);
+        assert_eq!(sessions.take_late(TimestampMs(12_000)), [BrokerId(1)]);
+
+        sessions.discount_stall(TimestampMs(30_000));
+        assert_eq!(sessions.expired(TimestampMs(30_000)), [BrokerId(1)]);
     }
 }

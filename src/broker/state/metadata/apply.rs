@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::changes::MetadataChanges;
 use super::cluster::BrokerRegistration;
+use super::demotion::Demotion;
 use super::image::{ConfigKind, ConfigResource, MetadataImage, quota_entity};
 use super::topics::{PartitionImage, TopicImage};
 use logbus_model::{BrokerId, PartitionId, TopicName, TopicNameError, Uuid};
@@ -194,6 +195,9 @@ impl MetadataImage {
         }
         if record.cordoned_log_dirs.is_some() {
             broker.cordoned_log_dirs.clone_from(&record.cordoned_log_dirs);
+        }
+        if let Some(demotion) = &record.demotion {
+            broker.demotion = Demotion::from_record(demotion);
         }
         changes.brokers.insert(BrokerId(record.broker_id));
         Ok(())

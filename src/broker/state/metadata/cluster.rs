@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::demotion::Demotion;
 use super::topics::DirectoryId;
 use logbus_model::{BrokerId, Uuid};
 use logbus_wire::records::metadata::{self as records, RegisterBrokerRecord};
@@ -42,6 +43,8 @@ pub struct BrokerRegistration {
     pub log_dirs: Vec<Uuid>,
     /// Log directories that accept no new replicas (KIP-1066). `None` until the broker reports them.
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
+    /// Set while the broker is far slower than its peers. It outlasts a fencing, but not a restart.
+    pub demotion: Option<Demotion>,
 }
 
 impl BrokerRegistration {
@@ -96,6 +99,7 @@ impl BrokerRegistration {
             in_controlled_shutdown: record.in_controlled_shutdown,
             log_dirs: record.log_dirs.clone(),
             cordoned_log_dirs: record.cordoned_log_dirs.clone(),
+            demotion: record.demotion.as_ref().and_then(Demotion::from_record),
         }
     }
 
@@ -130,6 +134,7 @@ impl BrokerRegistration {
             in_controlled_shutdown: self.in_controlled_shutdown,
             log_dirs: self.log_dirs.clone(),
             cordoned_log_dirs: self.cordoned_log_dirs.clone(),
+            demotion: self.demotion.as_ref().map(Demotion::to_record),
         }
     }
 }

@@ -220,6 +220,12 @@ impl MetadataImage {
         self.broker(id).zip(partition.directory_of(id)).is_some_and(|(broker, dir)| broker.has_online_dir(dir))
     }
 
+    /// Returns whether a broker's replica of the partition is demoted.
+    pub fn is_demoted(&self, partition: &PartitionImage, id: BrokerId) -> bool {
+        let demotion = self.broker(id).and_then(|broker| broker.demotion.as_ref());
+        demotion.is_some_and(|demotion| partition.directory_of(id).is_some_and(|dir| demotion.covers(dir)))
+    }
+
     /// Returns the registered controllers, sorted by ID.
     pub fn controllers(&self) -> impl Iterator<Item = &RegisterControllerRecord> {
         self.controllers.values()

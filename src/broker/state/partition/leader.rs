@@ -22,6 +22,8 @@ pub struct ReplicaEligibility {
     pub epoch: Option<i64>,
     /// Whether the broker is neither fenced nor shutting down, and the replica's log directory is online.
     pub active: bool,
+    /// Whether the replica is demoted. It then joins the ISR only to restore `min.insync.replicas`.
+    pub demoted: bool,
 }
 
 impl ReplicaEligibility {
@@ -31,6 +33,7 @@ impl ReplicaEligibility {
         ReplicaEligibility {
             epoch: broker.map(|broker| broker.epoch),
             active: broker.is_some_and(|broker| broker.is_active()),
+            demoted: false,
         }
     }
 
@@ -39,7 +42,8 @@ impl ReplicaEligibility {
         let broker = ReplicaEligibility::of_broker(image, id);
         let partition = image.topic_by_id(topic).and_then(|topic| topic.partition(index));
         let is_online = partition.is_some_and(|partition| image.is_replica_online(partition, id));
-        ReplicaEligibility { active: broker.active && is_online, ..broker }
+        let demoted = partition.is_some_and(|partition| image.is_demoted(partition, id));
+        ReplicaEligibility { active: broker.active && is_online, demoted, ..broker }
     }
 }
 
@@ -96,7 +100,7 @@ impl Follower {
             log_start: Offset::NONE,
             caught_up: TimestampMs(0),
             broker_epoch: None,
-            eligibility: ReplicaEligibility { epoch: None, active: false },
+            eligibility: ReplicaEligibility { epoch: None, active: false, demoted: false },
             last_fetch_leader_end: Offset::NONE,
             last_fetch_time: TimestampMs(0),
             awaited_sync: None,
@@ -171,9 +175,10 @@ impl Follower {
     }
 
     /// Returns whether the follower may join the ISR: its broker is active, with the epoch of its last fetch (KIP-903).
-    fn is_eligible(&self) -> bool {
+    /// A demoted one must also be needed.
+    fn is_eligible(&self, is_needed: bool) -> bool {
         let same_epoch = self.broker_epoch.is_some_and(|epoch| epoch == -1 || self.eligibility.epoch == Some(epoch));
-        self.eligibility.active && same_epoch
+        self.eligibility.active && same_epoch && (is_needed || !self.eligibility.demoted)
     }
 }
 
@@ -270,7 +275,7 @@ impl LeaderState {
             let counts = || {
                 isr.contains(&follower.id)
                     || self.proposed.as_ref().is_some_and(|proposed| proposed.contains(&follower.id))
-                    || (follower.is_eligible() && follower.is_caught_up(log_end, rules.max_lag_ms, now))
+                    || (follower.is_eligible(false) && follower.is_caught_up(log_end, rules.max_lag_ms, now))
             };
             if follower.log_end < committed && counts() {
                 committed = follower.log_end;
@@ -293,12 +298,14 @@ impl LeaderState {
         local_id: BrokerId,
         assignment: &Assignment,
         high_watermark: Offset,
+        min_isr: usize,
     ) -> Option<IsrProposal> {
         if self.proposed.is_some() || assignment.isr.contains(&follower) {
             return None;
         }
         let state = self.followers.iter().find(|state| state.id == follower)?;
-        if !state.is_eligible() || state.log_end < high_watermark || state.log_end < self.epoch_start {
+        let is_needed = assignment.isr.len() < min_isr;
+        if !state.is_eligible(is_needed) || state.log_end < high_watermark || state.log_end < self.epoch_start {
             return None;
         }
 
@@ -328,6 +335,28 @@ impl LeaderState {
         if isr.len() == assignment.isr.len() {
             return None;
         }
+        Some(self.propose(local_id, assignment, isr))
+    }
+
+    /// Proposes removing as many demoted followers as the minimum allows, unless a proposal is pending.
+    pub(super) fn shrink_demoted(
+        &mut self,
+        local_id: BrokerId,
+        assignment: &Assignment,
+        min_isr: usize,
+        is_demoted: impl Fn(BrokerId) -> bool,
+    ) -> Option<IsrProposal> {
+        if self.proposed.is_some() {
+            return None;
+        }
+
+        let demoted = assignment.isr.iter().copied().filter(|id| *id != local_id && is_demoted(*id));
+        let leaving: Replicas = demoted.take(assignment.isr.len().saturating_sub(min_isr)).collect();
+        if leaving.is_empty() {
+            return None;
+        }
+
+        let isr = assignment.isr.iter().copied().filter(|id| !leaving.contains(id)).collect();
         Some(self.propose(local_id, assignment, isr))
     }
 

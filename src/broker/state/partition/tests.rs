@@ -8,7 +8,7 @@ use super::*;
 
 const NOW: TimestampMs = TimestampMs(1_000_000);
 const LAG: i64 = 30_000;
-const ACTIVE: ReplicaEligibility = ReplicaEligibility { epoch: Some(9), active: true };
+const ACTIVE: ReplicaEligibility = ReplicaEligibility { epoch: Some(9), active: true, demoted: false };
 
 fn ids(list: &[i32]) -> Replicas {
     list.iter().map(|&id| BrokerId(id)).collect()
@@ -186,9 +186,9 @@ fn follower_must_reach_the_epoch_start_offset() {
 #[test]
 fn ineligible_brokers_do_not_join_the_isr() {
     let eligibilities = [
-        ReplicaEligibility { epoch: Some(9), active: false },
-        ReplicaEligibility { epoch: Some(8), active: true },
-        ReplicaEligibility { epoch: None, active: true },
+        ReplicaEligibility { epoch: Some(9), active: false, demoted: false },
+        ReplicaEligibility { epoch: Some(8), active: true, demoted: false },
+        ReplicaEligibility { epoch: None, active: true, demoted: false },
     ];
     for eligibility in eligibilities {
         let mut state = leader(&[1]);
@@ -203,7 +203,7 @@ fn ineligible_brokers_do_not_join_the_isr() {
 #[test]
 fn rejects_fetch_with_stale_broker_epoch_or_from_non_replica() {
     let mut state = leader(&[1, 2]);
-    let restarted = ReplicaEligibility { epoch: Some(10), active: true };
+    let restarted = ReplicaEligibility { epoch: Some(10), active: true, demoted: false };
     let refused = |state: &mut PartitionState, fetch: FollowerFetch, eligibility| {
         state.follower_fetched(&fetch, eligibility, ends(5), rules(1), NOW).unwrap_err()
     };
@@ -297,7 +297,7 @@ fn caught_up_follower_outside_isr_counts_until_fenced() {
     let proposal = fetched(&mut state, 2, 0, 0, 0).proposal.unwrap();
     assert_eq!(state.altered(&proposal, &AlterOutcome::Refused(ErrorCode::IneligibleReplica)), Altered::Withdrawn);
     assert!(!state.advance(Offset(5), low, NOW + 1), "the follower was caught up recently");
-    assert!(state.broker_changed(BrokerId(2), ReplicaEligibility { epoch: Some(9), active: false }));
+    assert!(state.broker_changed(BrokerId(2), ReplicaEligibility { epoch: Some(9), active: false, demoted: false }));
     assert!(state.advance(Offset(5), low, NOW + 2));
     assert!(!state.broker_changed(BrokerId(7), ACTIVE), "not a replica");
 }
@@ -446,4 +446,26 @@ fn low_watermark_is_the_lowest_log_start_offset() {
     state.follower_fetched(&at_start, ACTIVE, ends(8), rules(1), NOW).unwrap();
     assert_eq!(state.low_watermark(Offset(5)), Offset(3));
     assert_eq!(state.low_watermark(Offset(2)), Offset(2));
+}
+
+#[test]
+fn demoted_followers_leave_the_isr_as_far_as_the_minimum_allows() {
+    for (min_insync, expected) in [(1, Some(vec![1])), (2, Some(vec![1, 3])), (3, None), (4, None)] {
+        let proposal = leader(&[1, 2, 3]).shrink_demoted(rules(min_insync), |_| true);
+        let members = proposal.map(|proposal| Vec::from_iter(proposal.isr.iter().map(|(id, _)| id.get())));
+        assert_eq!(members, expected, "{min_insync}");
+    }
+    assert_eq!(leader(&[1, 2, 3]).shrink_demoted(rules(1), |_| false), None);
+}
+
+#[test]
+fn a_demoted_follower_holds_nothing_back_and_joins_only_an_isr_that_is_too_small() {
+    let demoted = ReplicaEligibility { demoted: true, ..ACTIVE };
+    let mut state = leader(&[1]);
+
+    assert_eq!(state.follower_fetched(&fetch(3, 0), demoted, ends(0), rules(1), NOW).unwrap().proposal, None);
+    state.advance(Offset(5), rules(1), NOW);
+    assert_eq!(state.high_watermark(), Offset(5));
+
+    assert!(state.follower_fetched(&fetch(3, 5), demoted, ends(5), rules(2), NOW).unwrap().proposal.is_some());
 }

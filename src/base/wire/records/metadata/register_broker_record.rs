@@ -17,6 +17,16 @@ message! {
         in_controlled_shutdown: bool [1+],
         log_dirs: Vec<Uuid> [3+; tag 0 3+],
         cordoned_log_dirs: Option<Vec<Uuid>> [4+; null 4+; tag 1 4+],
+        // A field of logbus, which Kafka skips.
+        demotion: Option<BrokerDemotion> [0+; null 0+; tag 10000 0+],
+    }
+    BrokerDemotion {
+        // 0 ends a demotion.
+        cause: i8,
+        // Empty for the whole broker.
+        log_dirs: Vec<Uuid>,
+        delay_ms: i32,
+        peer_delay_ms: i32,
     }
     BrokerEndpoint {
         name: String,

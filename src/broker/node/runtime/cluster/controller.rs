@@ -6,6 +6,7 @@ mod activation;
 mod broker_liveness;
 mod client_quotas;
 mod cluster;
+mod demotion;
 mod event_loop;
 mod periodic_tasks;
 mod tokens;
@@ -33,6 +34,7 @@ use logbus_state::controller::{
     AlterConfigs, ConfigRules, Context, Decision, Defaults, HeartbeatReply, ProducerIdBlock, Refusal,
     allocate_producer_ids, alter_configs, broker_heartbeat, register_broker, unregister_broker,
 };
+use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatResponse;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
 use logbus_wire::messages::replica_log_info::HeartbeatWithLogInfo;
 use logbus_wire::records::metadata::{
@@ -212,32 +214,50 @@ impl Controller {
         pending.await.map(|reply| reply.answer)
     }
 
-    /// Handles a broker heartbeat, and passes the broker's log infos on to unclean recovery.
-    pub(crate) async fn heartbeat(&self, request: HeartbeatWithLogInfo) -> Result<HeartbeatReply, Refusal> {
+    /// Handles a broker heartbeat, and passes its reports on to unclean recovery and to the review of demotions.
+    pub(crate) async fn heartbeat(
+        &self,
+        mut request: HeartbeatWithLogInfo,
+    ) -> Result<BrokerHeartbeatResponse, Refusal> {
+        let delays = request.delays.take();
         let (request, log_infos) = request.split();
         let id = BrokerId(request.broker_id);
         let epoch = request.broker_epoch;
         let broker_offset = request.current_metadata_offset;
 
+        // The tip has this earlier than the image, which does not change if this node's own disk hangs.
+        let (demotion_sender, mut demotion) = oneshot::channel();
         let pending = self.execute(move |active, now| {
             active.recovery.report(&active.tip, id, epoch, log_infos, now);
+            active.demotions.report(id, epoch, delays);
+            let _ = demotion_sender.send(active.tip.broker(id).is_some_and(|broker| broker.demotion.is_some()));
 
             let end = active.tip.offset().next();
             let ctx = Context { image: &active.tip, rules: &*active.rules, defaults: active.settings.defaults };
             broker_heartbeat(&ctx, &mut active.sessions, &request, end, now)
         });
 
+        let mut respond = |reply: HeartbeatReply| BrokerHeartbeatResponse {
+            is_caught_up: reply.caught_up,
+            is_fenced: reply.fenced,
+            should_shut_down: reply.should_shut_down,
+            is_demoted: demotion.try_recv().unwrap_or(false),
+            ..BrokerHeartbeatResponse::default()
+        };
+
         let mut pending = std::pin::pin!(pending);
         if let Ok(result) = tokio::time::timeout(self.heartbeat_wait, &mut pending).await {
-            return result.map(|reply| reply.answer);
+            return result.map(|reply| respond(reply.answer));
         }
 
         // A broker sends no heartbeat while it waits for this response, so its session would expire behind a slow commit.
         // It gets its committed state now, and any change with a later heartbeat.
         let fenced = self.metadata.peek().broker(id).filter(|broker| broker.epoch == epoch).map(|broker| broker.fenced);
         match fenced {
-            Some(fenced) => Ok(HeartbeatReply { caught_up: broker_offset >= epoch, fenced, should_shut_down: false }),
-            None => pending.await.map(|reply| reply.answer),
+            Some(fenced) => {
+                Ok(respond(HeartbeatReply { caught_up: broker_offset >= epoch, fenced, should_shut_down: false }))
+            }
+            None => pending.await.map(|reply| respond(reply.answer)),
         }
     }
 

@@ -13,11 +13,11 @@ use super::metadata::MetadataCache;
 use crate::runtime::partitions::partition::run_blocking;
 use crate::runtime::partitions::replicas::Replicas;
 use logbus_model::{BrokerId, ErrorCode, Offset};
-use logbus_state::controller::Refusal;
+use logbus_state::controller::{Refusal, has_lasting_delay};
 use logbus_state::metadata::MetadataImage;
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
-use logbus_wire::messages::replica_log_info::{HeartbeatWithLogInfo, ReplicaLogInfo};
+use logbus_wire::messages::replica_log_info::{DelayReport, HeartbeatWithLogInfo, ReplicaLogInfo};
 
 /// The longest time between heartbeats while the controller waits for the report of a log that is being recovered.
 const RECOVERY_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
@@ -62,6 +62,10 @@ pub(crate) struct Lifecycle {
     wake: Notify,
     /// When the controller last responded to a heartbeat.
     last_heartbeat: Mutex<Instant>,
+    /// What the next heartbeat reports.
+    delays: Mutex<Option<DelayReport>>,
+    /// Whether the broker is demoted according to the last heartbeat. Its metadata may not show that yet.
+    is_demoted: AtomicBool,
     /// The source of log directory failures. `None` in tests.
     replicas: Option<Arc<Replicas>>,
 }
@@ -82,6 +86,8 @@ impl Lifecycle {
             shutdown_requested: AtomicBool::new(false),
             wake: Notify::new(),
             last_heartbeat: Mutex::new(Instant::now()),
+            delays: Mutex::default(),
+            is_demoted: AtomicBool::new(false),
             replicas,
         });
         #[allow(clippy::disallowed_methods)] // the public signature has tokio's handle
@@ -102,6 +108,20 @@ impl Lifecycle {
     /// Returns the time since the controller last responded to a heartbeat.
     pub(crate) fn time_without_heartbeat(&self) -> Duration {
         self.last_heartbeat.lock().elapsed()
+    }
+
+    /// Sets the delays that heartbeats report, and sends one now if they may demote a broker.
+    pub(crate) fn report_delays(&self, report: DelayReport) {
+        let is_urgent = has_lasting_delay(&report);
+        *self.delays.lock() = Some(report);
+        if is_urgent {
+            self.wake.notify_one();
+        }
+    }
+
+    /// Returns whether the controller has demoted this broker.
+    pub(crate) fn is_demoted(&self) -> bool {
+        self.is_demoted.load(Ordering::Relaxed)
     }
 
     /// Waits until the broker has registered and caught up with the metadata log.
@@ -191,12 +211,11 @@ impl Lifecycle {
         }
         // Below that level, the controller may be too old for a request that has them.
         let cordoning = self.replicas.as_ref().filter(|_| metadata.peek().features().cordons_directories());
-        let want_fence = self.replicas.as_ref().is_some_and(|replicas| replicas.wants_fence());
         let request = BrokerHeartbeatRequest {
             broker_id: self.id.get(),
             broker_epoch: self.epoch(),
             current_metadata_offset: metadata.peek().offset().get(),
-            want_fence,
+            want_fence: false,
             want_shut_down: self.shutdown_requested.load(Ordering::Acquire),
             cordoned_log_dirs: cordoning.map(|replicas| replicas.cordoned_dirs()),
             offline_log_dirs: self.replicas.as_ref().map(|replicas| replicas.failed_dirs()).unwrap_or_default(),
@@ -204,19 +223,25 @@ impl Lifecycle {
         let log_infos = self.replicas.as_ref().map(|replicas| replicas.log_infos(&metadata.peek()));
         let is_recovering = |log: &ReplicaLogInfo| log.error_code == ErrorCode::ReplicaNotAvailable.code();
         let has_logs_to_report = log_infos.iter().flatten().any(is_recovering);
-        let response = controller.heartbeat(HeartbeatWithLogInfo::new(request, log_infos)).await?;
+        let delays = self.delays.lock().clone();
+
+        let response = controller
+            .heartbeat(HeartbeatWithLogInfo { delays, ..HeartbeatWithLogInfo::new(request, log_infos) })
+            .await?;
         if response.should_shut_down {
             self.state.send_replace(BrokerState::MayStop);
             return Ok(Next::Stop);
         }
         *self.last_heartbeat.lock() = Instant::now();
-        let next = if response.fenced { BrokerState::Starting } else { BrokerState::Running };
+        self.is_demoted.store(response.is_demoted, Ordering::Relaxed);
+
+        let next = if response.is_fenced { BrokerState::Starting } else { BrokerState::Running };
         if *self.state.borrow() != next {
             self.state.send_replace(next);
-            let fencing = if response.fenced { "fenced" } else { "unfenced" };
+            let fencing = if response.is_fenced { "fenced" } else { "unfenced" };
             tracing::info!(broker = self.id.get(), state = ?next, "broker is {fencing}");
         }
-        let pause = if response.fenced && !want_fence {
+        let pause = if response.is_fenced {
             Duration::from_millis(1)
         } else if self.shutdown_requested.load(Ordering::Acquire) {
             Duration::from_millis(10)

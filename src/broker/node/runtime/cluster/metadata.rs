@@ -106,6 +106,11 @@ impl MetadataCache {
         });
     }
 
+    /// Returns whether this node has applied the image at `offset`.
+    pub(crate) fn has_served(&self, offset: Offset) -> bool {
+        *self.served.borrow() >= offset
+    }
+
     /// Waits until this node has applied the image at `offset`.
     pub(crate) async fn wait_served(&self, offset: Offset) {
         let _ = self.served.subscribe().wait_for(|at| *at >= offset).await;

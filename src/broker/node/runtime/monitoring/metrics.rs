@@ -220,6 +220,11 @@ impl Metrics {
         self.stripe().replication_bytes_out.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    /// Returns the bytes that producers have appended.
+    pub(crate) fn produced_bytes(&self) -> u64 {
+        self.stripes.iter().map(|stripe| stripe.bytes_in.load(Ordering::Relaxed)).sum()
+    }
+
     pub(super) fn replication_bytes_out(&self) -> u64 {
         self.stripes.iter().map(|stripe| stripe.replication_bytes_out.load(Ordering::Relaxed)).sum()
     }

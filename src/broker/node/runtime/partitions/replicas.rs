@@ -11,10 +11,10 @@ mod moving;
 mod reconcile;
 mod removal;
 mod set_aside;
-mod slow_disks;
 mod superseded;
 mod synced;
 mod tiered;
+mod write_delays;
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -71,7 +71,8 @@ pub struct Replicas {
     dir_failed: Notify,
     read_failed: Notify,
     dir_failures: watch::Sender<()>,
-    hang: slow_disks::Hang,
+    test_writes: write_delays::TestWrites,
+    is_withdrawn: watch::Sender<bool>,
     /// Partitions whose logs exist on disk and have not been opened yet.
     unopened: Mutex<Vec<Arc<Partition>>>,
     has_unopened: AtomicBool,
@@ -169,7 +170,8 @@ impl Replicas {
                 dir_failed: Notify::new(),
                 read_failed: Notify::new(),
                 dir_failures: watch::Sender::new(()),
-                hang: slow_disks::Hang::default(),
+                test_writes: write_delays::TestWrites::default(),
+                is_withdrawn: watch::Sender::default(),
                 unopened: Mutex::new(Vec::new()),
                 has_unopened: AtomicBool::new(false),
                 waiting: Mutex::default(),

@@ -69,7 +69,7 @@ impl Simulation {
     }
 
     pub(super) fn eligibility(&self, follower: usize) -> ReplicaEligibility {
-        ReplicaEligibility { epoch: Some(9), active: self.active[follower] }
+        ReplicaEligibility { epoch: Some(9), active: self.active[follower], demoted: false }
     }
 
     fn apply(&mut self, event: Event) {

@@ -56,6 +56,8 @@ impl EventLoop {
     pub(super) fn check_broker_sessions(&mut self) {
         let Some(active) = &mut self.active else { return };
         let now = TimestampMs::steady();
+        active.sessions.discount_stall(now);
+
         let expired = active.sessions.expired(now);
         let late = active.sessions.take_late(now);
         for id in expired {

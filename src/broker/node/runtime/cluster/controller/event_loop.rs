@@ -16,8 +16,8 @@ use crate::runtime::cluster::metadata::MetadataCache;
 use crate::runtime::cluster::quorum::{Committed, Leadership, ProposeError, Quorum};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::controller::{
-    BrokerSessions, ConfigRules, Context, Decision, Refusal, UncleanRecoveryManager, adapt_min_isr, offsets_taken,
-    reassigned_topics,
+    BrokerSessions, ConfigRules, Context, Decision, DemotionManager, Refusal, UncleanRecoveryManager, adapt_min_isr,
+    offsets_taken, reassigned_topics,
 };
 use logbus_state::metadata::{ApplyError, LogPosition, MetadataChanges, MetadataImage, record_version};
 use logbus_state::quotas::MutationQuotas;
@@ -30,6 +30,7 @@ pub(super) struct Active {
     pub(super) tip: MetadataImage,
     pub(super) sessions: BrokerSessions,
     pub(super) recovery: UncleanRecoveryManager,
+    pub(super) demotions: DemotionManager,
     /// Periodic tasks.
     pub(super) tasks: Vec<periodic_tasks::PeriodicTask>,
     /// Controller mutation quotas.
@@ -298,8 +299,18 @@ impl EventLoop {
         let tasks = periodic_tasks::tasks(&*rules, started);
         let mutations = MutationQuotas::new(topics::quota_window(&*rules));
         let recovery = unclean_recovery::manager(&*rules);
-        self.active =
-            Some(Active { epoch: leadership.epoch, tip, sessions, recovery, tasks, mutations, settings, rules });
+        let demotions = DemotionManager::default();
+        self.active = Some(Active {
+            epoch: leadership.epoch,
+            tip,
+            sessions,
+            recovery,
+            demotions,
+            tasks,
+            mutations,
+            settings,
+            rules,
+        });
         tracing::info!(epoch = leadership.epoch.get(), "became the active controller");
 
         if open_transaction.is_some() {
@@ -324,6 +335,7 @@ pub(super) async fn run(mut event_loop: EventLoop, mut queue: mpsc::Receiver<Job
         }
         event_loop.handle_leadership_change(current);
         event_loop.run_unclean_recovery();
+        event_loop.review_demotions();
         event_loop.propose().await;
         event_loop.share_published_image();
 

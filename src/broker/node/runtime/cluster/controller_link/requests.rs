@@ -8,7 +8,7 @@ use crate::runtime::cluster::quorum::VoterChange;
 use crate::runtime::partitions::replication::{AlterPartitions, AlterReply};
 use crate::runtime::security::origin::Origin;
 use logbus_model::{BrokerId, ErrorCode, Offset};
-use logbus_state::controller::{AlterConfigs, ConfigOp, HeartbeatReply, ProducerIdBlock, Refusal};
+use logbus_state::controller::{AlterConfigs, ConfigOp, ProducerIdBlock, Refusal};
 use logbus_wire::messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use logbus_wire::messages::alter_configs::{self, AlterConfigsRequest};
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
@@ -148,27 +148,17 @@ impl ControllerLink {
     }
 
     /// Sends this broker's heartbeat, with the logs that unclean recovery needs. Does not retry.
-    pub(crate) async fn heartbeat(&self, request: HeartbeatWithLogInfo) -> Result<HeartbeatReply, Refusal> {
+    pub(crate) async fn heartbeat(&self, request: HeartbeatWithLogInfo) -> Result<BrokerHeartbeatResponse, Refusal> {
         let handle_local = |controller: Controller, request: HeartbeatWithLogInfo| -> super::Deciding<_> {
             Box::pin(async move {
-                let result = controller.heartbeat(request).await?;
-                let response = BrokerHeartbeatResponse {
-                    is_caught_up: result.caught_up,
-                    is_fenced: result.fenced,
-                    should_shut_down: result.should_shut_down,
-                    ..BrokerHeartbeatResponse::default()
-                };
+                let response = controller.heartbeat(request).await?;
                 Ok(ControllerReply { answer: response, offset: Offset::NONE })
             })
         };
         let response =
             self.send_with_retries(SendMode::Direct, NO_RETRY, request, handle_local, |a| a.error_code).await?.answer;
         check_error_code(response.error_code)?;
-        Ok(HeartbeatReply {
-            caught_up: response.is_caught_up,
-            fenced: response.is_fenced,
-            should_shut_down: response.should_shut_down,
-        })
+        Ok(response)
     }
 
     /// Sends DescribeQuorum to the quorum leader. Returns `None` if this node is the leader.

@@ -39,6 +39,22 @@ impl Partition {
         }
     }
 
+    /// Proposes to the controller an ISR without the demoted followers that it can spare, if there are any.
+    pub(crate) fn shrink_demoted(&self, is_demoted: impl Fn(BrokerId) -> bool) {
+        let mut inner = self.inner.lock_for_read();
+        if inner.unopened.is_some() || self.is_offline() {
+            return;
+        }
+
+        let rules = inner.config.isr_rules();
+        if let Some(proposal) = inner.state.shrink_demoted(rules, is_demoted) {
+            let old_isr = join_ids(inner.state.assignment().isr.iter().copied());
+            let new_isr = join_ids(proposal.isr.iter().map(|(id, _)| *id));
+            info!(partition = %self.name(), "shrinking ISR from {old_isr} to {new_isr}, because a follower is demoted");
+            self.propose(&inner, proposal);
+        }
+    }
+
     /// Handles the controller's response to an AlterPartition request.
     pub(crate) fn altered(&self, sent: &IsrProposal, outcome: &AlterOutcome, now: TimestampMs) -> Altered {
         let mut inner = self.inner.lock_for_read();

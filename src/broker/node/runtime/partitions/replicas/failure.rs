@@ -13,6 +13,17 @@ use logbus_log::{FileSlice, LogError};
 use logbus_model::Uuid;
 
 impl Replicas {
+    /// Sets whether the broker refuses all connections.
+    pub(crate) fn set_withdrawn(&self, is_withdrawn: bool) {
+        self.is_withdrawn.send_if_modified(|current| std::mem::replace(current, is_withdrawn) != is_withdrawn);
+    }
+
+    /// Subscribes to whether other brokers may have taken over because a disk hangs. The disk can keep this broker from
+    /// applying that metadata, so it would still act as a leader.
+    pub(crate) fn withdrawn(&self) -> watch::Receiver<bool> {
+        self.is_withdrawn.subscribe()
+    }
+
     /// Handles a range that failed its verification while it was sent. Its partition verifies it again, to rule out a
     /// truncation and to start the repair. This may block on the disk.
     pub(crate) fn report_invalid_range(&self, range: &FileSlice) {

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, timeout};
 use tracing::{debug, warn};
 
 use crate::runtime::cluster::metadata::MetadataCache;
@@ -24,6 +24,9 @@ use logbus_wire::messages::alter_partition::{
 
 /// Timeout for the controller's response. A change that it commits later arrives with the metadata.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The pause between two checks for demoted followers. Any change of a leader, an ISR or a config can make one spare.
+const DEMOTION_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The controller's pending response.
 pub(crate) type AlterReply<'a> = Pin<Box<dyn Future<Output = Result<AlterPartitionResponse, Refusal>> + Send + 'a>>;
@@ -47,11 +50,14 @@ pub(crate) struct IsrContext {
     pub max_lag_ms: i64,
 }
 
-/// Sends proposals to the controller and periodically checks for lagging followers, until the task is cancelled.
+/// Sends proposals to the controller and periodically checks for lagging and demoted followers, until the task is cancelled.
 pub(crate) async fn run(context: IsrContext, controller: Arc<dyn AlterPartitions>) {
     let period = Duration::from_millis(u64::try_from(context.max_lag_ms / 2).unwrap_or(0).max(1));
     let mut lag_check = interval_at(Instant::now() + period, period);
     lag_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut demotion_check = interval(DEMOTION_CHECK_INTERVAL);
+    demotion_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     let proposals = Arc::clone(context.replicas.proposals());
     loop {
         let request = context.next_request(&proposals);
@@ -73,6 +79,7 @@ pub(crate) async fn run(context: IsrContext, controller: Arc<dyn AlterPartitions
         tokio::select! {
             () = proposals.wake.notified() => {}
             _ = lag_check.tick() => context.shrink(),
+            _ = demotion_check.tick() => context.shrink_demoted(),
             () = tokio::time::sleep(pause.unwrap_or(Duration::MAX)), if pause.is_some() => {}
         }
     }
@@ -83,6 +90,19 @@ impl IsrContext {
         let now = TimestampMs::steady();
         for partition in self.replicas.all() {
             partition.shrink_isr(now);
+        }
+    }
+
+    fn shrink_demoted(&self) {
+        let image = self.metadata.image();
+        for broker in image.brokers().filter(|broker| broker.demotion.is_some() && broker.id != self.me) {
+            for (topic, partitions) in image.partitions_on(broker.id) {
+                for (index, state) in partitions.filter(|(_, it)| it.leader == self.me && it.isr.contains(&broker.id)) {
+                    if let Ok(partition) = self.replicas.by_id(topic.id, index) {
+                        partition.shrink_demoted(|id| image.is_demoted(state, id));
+                    }
+                }
+            }
         }
     }
 

@@ -24,7 +24,7 @@ use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite, TimestampT
 
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 const BACKOFF: i64 = 1_000;
-const UP: ReplicaEligibility = ReplicaEligibility { epoch: Some(5), active: true };
+const UP: ReplicaEligibility = ReplicaEligibility { epoch: Some(5), active: true, demoted: false };
 
 /// One broker's replica of the partition.
 struct Node {

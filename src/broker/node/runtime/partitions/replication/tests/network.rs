@@ -149,7 +149,7 @@ impl Leader {
                         broker_epoch: request.replica_state.replica_epoch,
                         synced_offset: (requested.synced_offset >= 0).then_some(Offset(requested.synced_offset)),
                         log_start: Offset(requested.log_start_offset),
-                        standing: ReplicaEligibility { epoch: Some(1), active: true },
+                        standing: ReplicaEligibility { epoch: Some(1), active: true, demoted: false },
                         now: NOW,
                     }),
                 });
