@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import re
 import time
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
@@ -41,6 +42,8 @@ BUSY_VALUE_SIZES = (4096,) * 8
 class Fault:
     name: str
     inject: Callable[[Node], Sickness]
+    # Whether it can, by chance, hold up heartbeats for a whole session.
+    can_expire_sessions: bool = False
 
 
 def slow_syncs(is_hung: bool, disk: Disk | None = None) -> Fault:
@@ -59,7 +62,7 @@ def throttled_process() -> Fault:
 
 
 def packet_loss(stage: Stage, loss: float = LOSS) -> Fault:
-    return Fault("packet loss", lambda node: PacketLoss(stage.site.network, node.id, loss))
+    return Fault("packet loss", lambda node: PacketLoss(stage.site.network, node.id, loss), can_expire_sessions=True)
 
 
 def _open_topic(stage: Stage, min_isr: int) -> None:
@@ -155,7 +158,19 @@ def sicken_one_disk(
     return _sicken(stage, node, slow_syncs(is_hung, slow), min_isr, unaffected)
 
 
-def _keep_isrs(stage: Stage, sicknesses: Sequence[Sickness], when: str) -> bool:
+def _only_expired(stage: Stage, log_sizes: Sequence[int]) -> set[int]:
+    """Returns the brokers whose session has expired since the logs had these sizes, or none if one was demoted.
+
+    The fence can be too short for a poll of the metadata to see it.
+    """
+    logs = "".join(node.log_since(size) for node, size in zip(stage.nodes, log_sizes, strict=True))
+    if "broker demoted" in logs:
+        return set()
+    return set(map(int, re.findall(r"broker fenced: its session expired.* broker=(\d+)", logs)))
+
+
+def _keep_isrs(stage: Stage, sicknesses: Sequence[Sickness], when: str, can_expire_sessions: bool = False) -> bool:
+    log_sizes = [node.log_size() for node in stage.nodes]
     with Traffic(TOPIC, PARTITIONS, stage.ids) as traffic:
         with contextlib.ExitStack() as stack:
             for sickness in sicknesses:
@@ -163,8 +178,9 @@ def _keep_isrs(stage: Stage, sicknesses: Sequence[Sickness], when: str) -> bool:
             time.sleep(ALL_SICK_SECONDS)
         time.sleep(AFTERMATH_SECONDS)
 
-    _require_no_departure(traffic, lambda _, broker: broker in stage.ids, when)
-    stage.say(f"every ISR stays whole {when}")
+    expired = _only_expired(stage, log_sizes) if can_expire_sessions else set()
+    _require_no_departure(traffic, lambda _, broker: broker in stage.ids and broker not in expired, when)
+    stage.say(f"only the expired sessions of {expired} change an ISR {when}" if expired else f"every ISR stays whole {when}")
 
     stage.delete_topics()
     return all(sickness.took_effect for sickness in sicknesses)
@@ -173,7 +189,8 @@ def _keep_isrs(stage: Stage, sicknesses: Sequence[Sickness], when: str) -> bool:
 def sicken_all(stage: Stage, fault: Fault) -> bool:
     # With this minimum, nothing but the comparison with its peers keeps a broker in the ISR.
     _open_topic(stage, min_isr=1)
-    return _keep_isrs(stage, [fault.inject(node) for node in stage.brokers], f"while all brokers have {fault.name}")
+    sicknesses = [fault.inject(node) for node in stage.brokers]
+    return _keep_isrs(stage, sicknesses, f"while all brokers have {fault.name}", fault.can_expire_sessions)
 
 
 def saturate(stage: Stage) -> bool:
