@@ -13,6 +13,7 @@ use logbus_model::BrokerId;
 use logbus_state::metadata::MetadataImage;
 use logbus_state::node_health::{DelayWindow, UsualRoundTrip};
 use logbus_tasks::JoinHandle;
+use logbus_wire::api::ApiKey;
 use logbus_wire::messages::replica_log_info::PeerDelay;
 
 /// The number of brokers that each one probes.
@@ -47,17 +48,18 @@ impl Drop for Probe {
 /// The probes of one broker.
 #[derive(Default)]
 pub(super) struct PeerProbes {
-    probes: BTreeMap<BrokerId, Probe>,
+    /// By broker and broker epoch, so that a restarted broker does not inherit its delays.
+    probes: BTreeMap<(BrokerId, i64), Probe>,
 }
 
 impl PeerProbes {
     /// Ends a second, and returns the recent delays of each probed broker.
     pub(super) fn tick(&mut self, broker: &Arc<Broker>, is_busy: bool) -> Vec<PeerDelay> {
         let peers = peers_of(&broker.metadata.peek(), broker.id);
-        self.probes.retain(|id, _| peers.contains(id));
+        self.probes.retain(|peer, _| peers.contains(peer));
 
-        let report = |id: BrokerId| {
-            let probe = self.probes.entry(id).or_insert_with(|| Probe::start(broker, id));
+        let report = |(id, epoch): (BrokerId, i64)| {
+            let probe = self.probes.entry((id, epoch)).or_insert_with(|| Probe::start(broker, id));
             let mut measurement = probe.measurement.lock();
             measurement.is_busy = is_busy;
 
@@ -81,9 +83,15 @@ impl Probe {
 async fn run(broker: Arc<Broker>, id: BrokerId, measurement: Arc<Mutex<Measurement>>) {
     let request = api_versions_request();
     loop {
+        // Connecting takes many round trips and a name lookup, which say little about the broker.
+        let Ok(connection) = broker.peers.connection(id, ApiKey::ApiVersions).await else {
+            sleep(IDLE_INTERVAL).await;
+            continue;
+        };
+
         let sent_at = Instant::now();
         measurement.lock().sent_at = Some(sent_at);
-        let has_response = broker.peers.send(id, &request).await.is_ok();
+        let has_response = connection.send(&request).await.is_ok();
 
         let pause = {
             let mut measurement = measurement.lock();
@@ -100,16 +108,16 @@ async fn run(broker: Arc<Broker>, id: BrokerId, measurement: Arc<Mutex<Measureme
 
 /// Returns the active brokers that follow this one in a ring, so that each has the same number of observers. The racks
 /// alternate, so that a sick one does not provide most observers of a healthy broker.
-fn peers_of(image: &MetadataImage, me: BrokerId) -> Vec<BrokerId> {
+fn peers_of(image: &MetadataImage, me: BrokerId) -> Vec<(BrokerId, i64)> {
     let mut rack_sizes = BTreeMap::new();
     let mut ring = Vec::new();
     for broker in image.brokers().filter(|broker| broker.is_active()) {
         let rank = rack_sizes.entry(&broker.rack).or_insert(0);
-        ring.push((*rank, &broker.rack, broker.id));
+        ring.push((*rank, &broker.rack, broker.id, broker.epoch));
         *rank += 1;
     }
     ring.sort_unstable();
 
-    let Some(position) = ring.iter().position(|(.., id)| *id == me) else { return Vec::new() };
-    ring[position + 1..].iter().chain(&ring[..position]).take(PEERS).map(|(.., id)| *id).collect()
+    let Some(position) = ring.iter().position(|(_, _, id, _)| *id == me) else { return Vec::new() };
+    ring[position + 1..].iter().chain(&ring[..position]).take(PEERS).map(|(.., id, epoch)| (*id, *epoch)).collect()
 }

@@ -60,10 +60,15 @@ pub struct DemotionManager {
 impl DemotionManager {
     /// Records the report of a heartbeat. Apache Kafka and older releases send none.
     pub fn report(&mut self, id: BrokerId, epoch: i64, report: Option<DelayReport>) {
-        match report {
+        let earlier = match report {
             Some(report) => self.reports.insert(id, (epoch, report)),
             None => self.reports.remove(&id),
         };
+
+        // What the others have observed so far may be about an earlier process.
+        if earlier.is_none_or(|(earlier_epoch, _)| earlier_epoch != epoch) {
+            self.reports.values_mut().for_each(|(_, other)| other.peers.retain(|peer| peer.broker_id != id.get()));
+        }
     }
 
     /// Demotes and restores brokers, and moves the leaderships of those that are demoted.

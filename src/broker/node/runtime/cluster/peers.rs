@@ -115,6 +115,15 @@ impl Peers {
         self.connect(id, &channel).await?.send(request).await
     }
 
+    /// Returns an open connection to a broker, for requests of one kind that never wait there.
+    ///
+    /// # Errors
+    /// Fails if the broker is unreachable.
+    pub(crate) async fn connection(&self, id: BrokerId, api: ApiKey) -> Result<Connection, ClientError> {
+        let channel = self.lease(id, api, 0)?;
+        self.connect(id, &channel).await
+    }
+
     /// Returns a channel to a broker. It counts as busy with `subject` for as long as the caller holds it.
     fn lease(&self, id: BrokerId, api: ApiKey, subject: u64) -> Result<Arc<Channel>, ClientError> {
         let image = self.metadata.peek();

@@ -35,7 +35,11 @@ impl World {
     fn new(brokers: i32) -> World {
         let mut cluster = Cluster::with_brokers(brokers);
         cluster.create("t", 6, brokers.min(3) as i16);
-        World { cluster, manager: DemotionManager::default(), now: TimestampMs(0), faults: BTreeMap::new() }
+
+        let mut world =
+            World { cluster, manager: DemotionManager::default(), now: TimestampMs(0), faults: BTreeMap::new() };
+        world.run(1);
+        world
     }
 
     fn with(mut self, faults: &[(i32, Faults)]) -> World {
@@ -243,6 +247,16 @@ fn the_only_in_sync_replica_leads_until_another_one_has_caught_up() {
     world.change_partition(index, PartitionChangeRecord { isr: Some(vec![1, 2]), ..Default::default() });
     world.run(1);
     assert!(world.led_by(2).contains(&index));
+}
+
+#[test]
+fn a_restarted_broker_is_not_demoted_for_what_was_observed_before() {
+    let mut world = World::new(3).with(&[(3, BAD_LINK)]);
+    world.run(1);
+
+    world.change_registration(3, |broker| (broker.epoch, broker.demotion) = (99, None));
+    world.manager.report(BrokerId(3), 99, Some(DelayReport::default()));
+    assert_eq!(world.manager.review(&world.cluster.ctx(), &world.cluster.sessions, world.now + 500).answer, []);
 }
 
 #[test]
