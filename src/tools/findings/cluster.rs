@@ -121,7 +121,8 @@ pub(crate) fn findings(nodes: &NodeFacts, investigation: &Investigation, disk_li
     for broker in &nodes.down {
         let id = broker.cause.broker;
         if !broker.is_live() {
-            found.push(brokers::down(broker, take(id), &nodes.partitions));
+            let finding = brokers::down(broker, take(id), &nodes.partitions);
+            found.push(demotion::explain_withdrawal(finding, investigation.replication.demotion(id)));
         } else if !investigation.has_wrong_address(id) {
             let is_in_sync = nodes.partitions.iter().all(|partition| !partition.out.contains(&id));
             found.push(brokers::unreachable_but_live(broker, is_in_sync, investigation.address_of(id)));

@@ -399,7 +399,7 @@ fn a_paused_broker_is_demoted_and_rejoins_an_isr_that_needs_it() {
     signal("-CONT");
     assert!(has_left);
 
-    cluster.nodes[1].stop();
+    cluster.nodes[1].kill();
     assert!(wait_until(|| cluster.isr(0, "t") == [0, 2]));
     cluster.produce(0, "t", b"second");
 }

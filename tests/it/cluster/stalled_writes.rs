@@ -113,3 +113,20 @@ fn isr_and_health_name_a_demotion_as_the_only_cause() {
     assert!(health.out.contains(&cause), "{health:?}");
     assert!(!health.out.contains("stalled disk") && !health.out.contains("restore the connection"), "{health:?}");
 }
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn health_names_the_disk_of_a_broker_that_has_closed_its_connections() {
+    let cluster = NodeCluster::start(3, "broker.session.timeout.ms=600000");
+    let sick = &cluster.nodes[2];
+    cluster.tool("topics create t --assignment 0:1:2");
+
+    let probe = sick.data().join("logbus-disk-probe");
+    let Some(_fault) = InjectedFault::hang("a withdrawal", sick.pid(), "fdatasync", &probe) else { return };
+    sick.wait_for_log("closing all connections");
+    cluster.wait_for_isr("t", &[0, 1]);
+
+    let health = run(cluster.address(0), HEALTH);
+    assert!(health.out.contains("broker 2 is demoted") && health.out.contains("check the disk"), "{health:?}");
+    assert!(!health.out.contains("network"), "{health:?}");
+}

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use self::evidence::Evidence;
 pub use self::evidence::has_lasting_delay;
 use super::decision::{Context, Decision};
-use super::edits::{TopicEdits, is_acceptable_leader};
+use super::edits::{TopicEdits, configured_min_isr, is_acceptable_leader};
 use super::sessions::BrokerSessions;
 use crate::metadata::{
     BrokerRegistration, ConfigKind, ConfigResource, Demotion, DemotionCause, MetadataChanges, MetadataImage,
@@ -35,6 +35,9 @@ const SHORT_PROBATION_MS: i64 = 3_000;
 /// A demotion is a relapse if the last one ended at most this long ago.
 const RELAPSE_MS: i64 = 600_000;
 
+/// How long a controlled shutdown waits for demoted replicas. The broker itself gives up after ten seconds.
+const MAX_SHUTDOWN_WAIT_MS: i64 = 8_000;
+
 /// A broker's new demotion, or `None` if it is restored.
 pub type DemotionChange = (BrokerId, Option<Demotion>);
 
@@ -54,6 +57,8 @@ pub struct DemotionManager {
     /// The latest report of each broker, with its broker epoch.
     reports: BTreeMap<BrokerId, (i64, DelayReport)>,
     probations: BTreeMap<BrokerId, Probation>,
+    /// The controlled shutdowns that wait, each with its start and the brokers that were demoted then.
+    shutdowns: BTreeMap<BrokerId, (TimestampMs, Vec<BrokerId>)>,
     last_review: Option<TimestampMs>,
 }
 
@@ -69,6 +74,25 @@ impl DemotionManager {
         if earlier.is_none_or(|(earlier_epoch, _)| earlier_epoch != epoch) {
             self.reports.values_mut().for_each(|(_, other)| other.peers.retain(|peer| peer.broker_id != id.get()));
         }
+    }
+
+    /// Returns whether a broker's controlled shutdown must wait, because partitions need a demoted replica in its place.
+    /// Demotions are suspended meanwhile, so that those replicas join the ISRs before the broker leaves them.
+    pub fn delays_shutdown(&mut self, ctx: &Context<'_>, id: BrokerId, now: TimestampMs) -> bool {
+        let can_return = |broker: &BrokerRegistration| {
+            let demotion = broker.demotion.as_ref().filter(|_| broker.id != id && broker.is_active());
+            demotion.is_some_and(|demotion| demotion.cause != DemotionCause::HungDisk)
+        };
+        let (since, awaited) = self.shutdowns.remove(&id).unwrap_or_else(|| {
+            (now, ctx.image.brokers().filter(|broker| can_return(broker)).map(|broker| broker.id).collect())
+        });
+
+        let has_time = ctx.image.is_active(id) && now - since < MAX_SHUTDOWN_WAIT_MS;
+        let waits = has_time && awaited.iter().any(|other| is_needed_for(ctx, *other, id));
+        if waits {
+            self.shutdowns.insert(id, (since, awaited));
+        }
+        waits
     }
 
     /// Demotes and restores brokers, and moves the leaderships of those that are demoted.
@@ -90,7 +114,8 @@ impl DemotionManager {
         self.probations.retain(|_, probation| now - probation.last_demoted <= RELAPSE_MS);
         let reports = self.reports.iter().filter(|(id, _)| ctx.image.is_active(**id));
         let evidence = Evidence::new(reports.map(|(id, (_, report))| (*id, report)));
-        let is_enabled = is_enabled(ctx);
+        self.shutdowns.retain(|id, _| ctx.image.is_active(*id));
+        let is_enabled = is_enabled(ctx) && self.shutdowns.is_empty();
 
         // A hung disk serves nothing, so neither the config nor the limit keeps it in service.
         let is_allowed = |image: &MetadataImage, broker: &BrokerRegistration, demotion: &Demotion| {
@@ -173,6 +198,18 @@ fn is_within_limit(image: &MetadataImage, broker: &BrokerRegistration) -> bool {
 
     let is_one_rack = broker.rack.is_some() && demoted.iter().all(|other| other.rack == broker.rack);
     demoted.is_empty() || (is_one_rack && (demoted.len() + 1) * 2 < active().count())
+}
+
+/// Returns whether a broker is out of an ISR that would be too small without the `leaving` one.
+fn is_needed_for(ctx: &Context<'_>, id: BrokerId, leaving: BrokerId) -> bool {
+    ctx.image.partitions_on(id).any(|(topic, mut partitions)| {
+        // Without ELR, the brokers may enforce a higher minimum than the controller knows.
+        let min_isr = LazyCell::new(|| configured_min_isr(ctx, topic.name.as_str()).max(2));
+        partitions.any(|(_, partition)| {
+            let is_out = !partition.isr.contains(&id) && is_acceptable_leader(ctx.image, partition, id);
+            is_out && partition.isr.contains(&leaving) && partition.isr.len() <= *min_isr
+        })
+    })
 }
 
 /// Returns a demotion that also covers what has been found since. It is `current` if nothing is new.

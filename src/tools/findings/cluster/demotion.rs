@@ -1,5 +1,6 @@
 //! The words for a demoted broker, whether or not it has left an ISR.
 
+use crate::Finding;
 use logbus_model::format;
 use logbus_ops::load::{Demotion, DemotionCause};
 
@@ -10,8 +11,12 @@ pub(crate) fn cause(demotion: &Demotion) -> String {
     let peer_delay = format::millis(demotion.peer_delay_ms);
 
     let why = match demotion.cause {
-        DemotionCause::Unresponsive => format!("its responses took {delay}, and those of its peers {peer_delay}"),
-        DemotionCause::SlowDisk => format!("writes to {dir} took {delay}, and those of its peers {peer_delay}"),
+        DemotionCause::Unresponsive => {
+            format!("its responses took at least {delay}, and those of its peers {peer_delay}")
+        }
+        DemotionCause::SlowDisk => {
+            format!("writes to {dir} took at least {delay}, and those of its peers {peer_delay}")
+        }
         DemotionCause::HungDisk => format!("writes to {dir} stopped completing"),
     };
     format!("broker {} is demoted, because {why}", demotion.broker)
@@ -24,4 +29,15 @@ pub(crate) fn next(demotion: &Demotion) -> String {
         DemotionCause::SlowDisk | DemotionCause::HungDisk => "the disk",
     };
     format!("check {suspect} of broker {}; it returns by itself once it has kept up for a while", demotion.broker)
+}
+
+/// Names the disk in the finding of an unreachable broker, which closes its connections while that disk is stalled.
+pub(super) fn explain_withdrawal(finding: Finding, demotion: Option<&Demotion>) -> Finding {
+    match demotion.filter(|demotion| demotion.cause != DemotionCause::Unresponsive) {
+        Some(demotion) => {
+            let cause = format!("{}; it accepts no connections", cause(demotion));
+            Finding { cause, next: next(demotion), ..finding }
+        }
+        None => finding,
+    }
 }

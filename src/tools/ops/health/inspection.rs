@@ -150,7 +150,16 @@ async fn inspect_replication(cluster: &Cluster, facts: &Facts, metadata: &Metada
 
     let silent = Vec::from_iter(facts.evidence.silent());
     let is_reassigning = facts.moving.as_ref().is_some_and(|moving| !moving.is_empty());
-    replication::inspect(cluster, &lagging, &silent, is_reassigning).await
+    let leaders = facts.under_replicated.iter().filter_map(|(at, _)| super::partition(metadata, &at.0, at.1));
+    let involved = leaders.map(|partition| partition.leader).chain(lagging.iter().map(|replica| replica.follower));
+    let (replication, demotions) = tokio::join!(
+        replication::inspect(cluster, &lagging, &silent, is_reassigning),
+        Box::pin(replication::demotions(
+            cluster,
+            involved.filter(|id| is_running(*id) && !silent.contains(id)).collect()
+        ))
+    );
+    Replication { demotions, ..replication }
 }
 
 fn unavailable(responses: CoordinatorResponses, absences: &mut Absences) -> Vec<UnavailableCoordinator> {

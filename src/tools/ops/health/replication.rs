@@ -112,10 +112,9 @@ pub async fn inspect(
     }
 
     let limit = cluster.extend_for_latency(TIMEOUT);
-    let (advancing, described, demotions) = tokio::join!(
+    let (advancing, described) = tokio::join!(
         timeout(limit + STALL_TIME, watch_progress(cluster, lagging, silent)),
-        timeout(limit, configs::Configs::read(cluster, lagging, silent)),
-        Box::pin(demotions(cluster, lagging, silent))
+        timeout(limit, configs::Configs::read(cluster, lagging, silent))
     );
     let advancing = advancing.unwrap_or_default();
     let configs = described.unwrap_or_default();
@@ -134,13 +133,15 @@ pub async fn inspect(
 
     let blocked = links.iter().filter(|link| link.is_advancing == Some(false)).map(|link| link.leader).to_set();
     let listeners = configs.listeners(cluster, blocked).await;
-    Replication { links, listeners, is_reassigning, demotions }
+    Replication { links, listeners, is_reassigning, demotions: Vec::new() }
 }
 
-async fn demotions(cluster: &Cluster, lagging: &[LaggingReplica], silent: &[i32]) -> Vec<Demotion> {
-    let involved = lagging.iter().flat_map(|replica| [replica.leader, replica.follower]);
-    let brokers = Vec::from_iter(involved.filter(|id| !silent.contains(id)).to_set());
-    LoadSource::for_hints(cluster).measurements(&brokers, false).await.demotions()
+/// Returns the demotions that these brokers know.
+pub(super) async fn demotions(cluster: &Cluster, brokers: BTreeSet<i32>) -> Vec<Demotion> {
+    if brokers.is_empty() {
+        return Vec::new();
+    }
+    LoadSource::for_hints(cluster).measurements(&Vec::from_iter(brokers), false).await.demotions()
 }
 
 /// Returns whether each pair of a leader and a follower advances. It ends as soon as all of them have.

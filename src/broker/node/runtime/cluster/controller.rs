@@ -220,7 +220,7 @@ impl Controller {
         mut request: HeartbeatWithLogInfo,
     ) -> Result<BrokerHeartbeatResponse, Refusal> {
         let delays = request.delays.take();
-        let (request, log_infos) = request.split();
+        let (mut request, log_infos) = request.split();
         let id = BrokerId(request.broker_id);
         let epoch = request.broker_epoch;
         let broker_offset = request.current_metadata_offset;
@@ -234,6 +234,7 @@ impl Controller {
 
             let end = active.tip.offset().next();
             let ctx = Context { image: &active.tip, rules: &*active.rules, defaults: active.settings.defaults };
+            request.want_shut_down = request.want_shut_down && !active.demotions.delays_shutdown(&ctx, id, now);
             broker_heartbeat(&ctx, &mut active.sessions, &request, end, now)
         });
 

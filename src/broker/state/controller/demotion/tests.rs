@@ -260,6 +260,36 @@ fn a_restarted_broker_is_not_demoted_for_what_was_observed_before() {
 }
 
 #[test]
+fn a_shutdown_waits_until_the_demoted_replicas_that_it_needs_are_back_or_its_time_is_up() {
+    for (rejoins, expected_seconds) in [(true, 2), (false, 8)] {
+        let mut world = World::new(3).with(&[(3, SLOW_DISK)]);
+        let set_isrs = |world: &mut World, isr: &[i32]| {
+            for index in 0..6 {
+                world.change_partition(index, PartitionChangeRecord { isr: Some(isr.to_vec()), ..Default::default() });
+            }
+        };
+        let waits =
+            |world: &mut World, id| world.manager.delays_shutdown(&world.cluster.ctx(), BrokerId(id), world.now);
+
+        world.run(1);
+        assert!(!waits(&mut world, 1));
+        set_isrs(&mut world, &[1, 2]);
+        assert!(!waits(&mut world, 3));
+
+        let mut seconds = 0;
+        while waits(&mut world, 1) {
+            assert_eq!(world.run(1), [0; 0]);
+            seconds += 1;
+            if rejoins && seconds == 2 {
+                set_isrs(&mut world, &[1, 2, 3]);
+            }
+        }
+        assert_eq!(seconds, expected_seconds);
+        assert_eq!(world.run(1), [3]);
+    }
+}
+
+#[test]
 fn a_stored_demotion_is_read() {
     let header = b"\x01\x11\x03\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x07";
     let tagged_field = b"\x01\x90\x4e\x0c\x01\x01\x01\x00\x00\x07\xd0\x00\x00\x00\x05\x00";
