@@ -385,7 +385,7 @@ fn a_demoted_broker_that_cannot_apply_metadata_refuses_clients_until_it_has_caug
 }
 
 #[test]
-fn a_paused_broker_is_demoted_and_rejoins_an_isr_that_needs_it() {
+fn a_mostly_paused_broker_is_demoted_and_rejoins_an_isr_that_needs_it() {
     let broker = |id| NodeBuilder::broker(id).properties(ONLY_DEMOTIONS);
     let combined = NodeBuilder::combined(0).properties(ONLY_DEMOTIONS);
     let mut cluster = NodeCluster::of([combined, broker(1), broker(2)]);
@@ -394,10 +394,12 @@ fn a_paused_broker_is_demoted_and_rejoins_an_isr_that_needs_it() {
 
     let pid = cluster.nodes[2].pid().to_string();
     let signal = |name: &str| assert!(Command::new("kill").args([name, &pid]).status().unwrap().success());
-    signal("-STOP");
-    let has_left = wait_until(|| cluster.isr(1, "t") == [0, 1]);
-    signal("-CONT");
-    assert!(has_left);
+    assert!(wait_until(|| {
+        signal("-STOP");
+        thread::sleep(Duration::from_secs(3));
+        signal("-CONT");
+        cluster.isr(1, "t") == [0, 1]
+    }));
 
     cluster.nodes[1].kill();
     assert!(wait_until(|| cluster.isr(0, "t") == [0, 2]));

@@ -91,7 +91,6 @@ fn slow_syncs_are_counted_and_logged_with_their_directory() {
 }
 
 #[test]
-#[ignore = "slow: make test-full"]
 fn isr_and_health_name_a_demotion_as_the_only_cause() {
     let cluster = NodeCluster::start(3, "replica.lag.time.max.ms=600000");
     let sick = &cluster.nodes[2];

@@ -221,9 +221,7 @@ fn next_state(
         (false, false, true) => {
             // A partition whose only replica is on this broker keeps its leader until the end. No other broker can take
             // over, so there is nothing to wait for.
-            // A demoted broker may be unable to replay anything.
-            let is_awaited = |other| ctx.image.broker(other).is_none_or(|other| other.demotion.is_none());
-            if sessions.may_shut_down(id, is_awaited) && (!in_shutdown || !leads()) {
+            if sessions.may_shut_down(id) && (!in_shutdown || !leads()) {
                 fence(&mut response, &mut records, true);
             }
         }

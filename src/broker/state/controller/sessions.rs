@@ -92,10 +92,10 @@ impl BrokerSessions {
         }
     }
 
-    /// Returns whether every active broker that `is_awaited` has replayed the records that moved leadership away from `id`.
-    pub(crate) fn may_shut_down(&self, id: BrokerId, is_awaited: impl Fn(BrokerId) -> bool) -> bool {
+    /// Returns whether every active broker has replayed the records that moved leadership away from `id`.
+    pub(crate) fn may_shut_down(&self, id: BrokerId) -> bool {
         let Some(until) = self.sessions.get(&id).and_then(|s| s.shutdown_offset) else { return true };
-        let others = self.sessions.iter().filter(|(other, s)| **other != id && !s.fenced && is_awaited(**other));
+        let others = self.sessions.iter().filter(|(other, s)| **other != id && !s.fenced);
         others.map(|(_, s)| s.metadata_offset).min().is_none_or(|lowest| lowest >= until)
     }
 
@@ -183,10 +183,9 @@ mod tests {
         sessions.touch(BrokerId(1), false, Offset(10), TimestampMs(0));
         sessions.touch(BrokerId(2), false, Offset(10), TimestampMs(0));
         sessions.begin_shutdown(BrokerId(1), Offset(20));
-        assert!(!sessions.may_shut_down(BrokerId(1), |_| true));
-        assert!(sessions.may_shut_down(BrokerId(1), |_| false));
+        assert!(!sessions.may_shut_down(BrokerId(1)));
         sessions.touch(BrokerId(2), false, Offset(20), TimestampMs(1));
-        assert!(sessions.may_shut_down(BrokerId(1), |_| true));
+        assert!(sessions.may_shut_down(BrokerId(1)));
     }
 
     #[test]

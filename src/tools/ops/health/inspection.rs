@@ -149,17 +149,14 @@ async fn inspect_replication(cluster: &Cluster, facts: &Facts, metadata: &Metada
     }
 
     let silent = Vec::from_iter(facts.evidence.silent());
+    if lagging.is_empty() && !silent.is_empty() {
+        // A demoted broker closes its connections while its disk is stalled. Any other one knows that.
+        let responding = metadata.brokers.keys().copied().filter(|id| !silent.contains(id)).take(1).collect();
+        return Replication { demotions: replication::demotions(cluster, responding).await, ..Replication::default() };
+    }
+
     let is_reassigning = facts.moving.as_ref().is_some_and(|moving| !moving.is_empty());
-    let leaders = facts.under_replicated.iter().filter_map(|(at, _)| super::partition(metadata, &at.0, at.1));
-    let involved = leaders.map(|partition| partition.leader).chain(lagging.iter().map(|replica| replica.follower));
-    let (replication, demotions) = tokio::join!(
-        replication::inspect(cluster, &lagging, &silent, is_reassigning),
-        Box::pin(replication::demotions(
-            cluster,
-            involved.filter(|id| is_running(*id) && !silent.contains(id)).collect()
-        ))
-    );
-    Replication { demotions, ..replication }
+    replication::inspect(cluster, &lagging, &silent, is_reassigning).await
 }
 
 fn unavailable(responses: CoordinatorResponses, absences: &mut Absences) -> Vec<UnavailableCoordinator> {

@@ -111,10 +111,14 @@ pub async fn inspect(
         return Replication::default();
     }
 
+    let involved = lagging.iter().flat_map(|replica| [replica.leader, replica.follower]);
+    let responding = involved.filter(|id| !silent.contains(id)).to_set();
+
     let limit = cluster.extend_for_latency(TIMEOUT);
-    let (advancing, described) = tokio::join!(
+    let (advancing, described, demotions) = tokio::join!(
         timeout(limit + STALL_TIME, watch_progress(cluster, lagging, silent)),
-        timeout(limit, configs::Configs::read(cluster, lagging, silent))
+        timeout(limit, configs::Configs::read(cluster, lagging, silent)),
+        Box::pin(demotions(cluster, responding))
     );
     let advancing = advancing.unwrap_or_default();
     let configs = described.unwrap_or_default();
@@ -133,14 +137,11 @@ pub async fn inspect(
 
     let blocked = links.iter().filter(|link| link.is_advancing == Some(false)).map(|link| link.leader).to_set();
     let listeners = configs.listeners(cluster, blocked).await;
-    Replication { links, listeners, is_reassigning, demotions: Vec::new() }
+    Replication { links, listeners, is_reassigning, demotions }
 }
 
 /// Returns the demotions that these brokers know.
 pub(super) async fn demotions(cluster: &Cluster, brokers: BTreeSet<i32>) -> Vec<Demotion> {
-    if brokers.is_empty() {
-        return Vec::new();
-    }
     LoadSource::for_hints(cluster).measurements(&Vec::from_iter(brokers), false).await.demotions()
 }
 
