@@ -11,8 +11,8 @@ mod tests;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-use self::evidence::Evidence;
 pub use self::evidence::has_lasting_delay;
+use self::evidence::{Evidence, longest_disk_delay};
 use super::decision::{Context, Decision};
 use super::edits::{TopicEdits, configured_min_isr, is_acceptable_leader};
 use super::sessions::BrokerSessions;
@@ -37,6 +37,8 @@ const RELAPSE_MS: i64 = 600_000;
 
 /// How long a controlled shutdown waits for demoted replicas. The broker itself gives up after ten seconds.
 const MAX_SHUTDOWN_WAIT_MS: i64 = 8_000;
+/// A broker with a longer delay would not rejoin in that time, and would only block the writes meanwhile.
+const MAX_RECALLED_DELAY_MS: i32 = 5_000;
 
 /// A broker's new demotion, or `None` if it is restored.
 pub type DemotionChange = (BrokerId, Option<Demotion>);
@@ -77,11 +79,18 @@ impl DemotionManager {
     }
 
     /// Returns whether a broker's controlled shutdown must wait, because partitions need a demoted replica in its place.
-    /// Demotions are suspended meanwhile, so that those replicas join the ISRs before the broker leaves them.
-    pub fn delays_shutdown(&mut self, ctx: &Context<'_>, id: BrokerId, now: TimestampMs) -> bool {
+    /// That replica's broker is restored meanwhile, so that it joins the ISRs before the other one leaves them.
+    pub fn delays_shutdown(
+        &mut self,
+        ctx: &Context<'_>,
+        sessions: &BrokerSessions,
+        id: BrokerId,
+        now: TimestampMs,
+    ) -> bool {
         let can_return = |broker: &BrokerRegistration| {
-            let demotion = broker.demotion.as_ref().filter(|_| broker.id != id && broker.is_active());
-            demotion.is_some_and(|demotion| demotion.cause != DemotionCause::HungDisk)
+            let writes = |(_, report): &(i64, DelayReport)| longest_disk_delay(report) < MAX_RECALLED_DELAY_MS;
+            let is_working = sessions.is_prompt(broker.id, now) && self.reports.get(&broker.id).is_some_and(writes);
+            broker.id != id && broker.demotion.is_some() && is_working
         };
         let (since, awaited) = self.shutdowns.remove(&id).unwrap_or_else(|| {
             (now, ctx.image.brokers().filter(|broker| can_return(broker)).map(|broker| broker.id).collect())
@@ -115,11 +124,13 @@ impl DemotionManager {
         let reports = self.reports.iter().filter(|(id, _)| ctx.image.is_active(**id));
         let evidence = Evidence::new(reports.map(|(id, (_, report))| (*id, report)));
         self.shutdowns.retain(|id, _| ctx.image.is_active(*id));
-        let is_enabled = is_enabled(ctx) && self.shutdowns.is_empty();
+        let recalled = Vec::from_iter(self.shutdowns.values().flat_map(|(_, awaited)| awaited).copied());
+        let is_enabled = is_enabled(ctx);
 
         // A hung disk serves nothing, so neither the config nor the limit keeps it in service.
         let is_allowed = |image: &MetadataImage, broker: &BrokerRegistration, demotion: &Demotion| {
-            demotion.cause == DemotionCause::HungDisk || (is_enabled && is_within_limit(image, broker))
+            let can_be_spared = !recalled.contains(&broker.id) && is_within_limit(image, broker);
+            demotion.cause == DemotionCause::HungDisk || (is_enabled && can_be_spared)
         };
         let active = ctx.image.brokers().filter(|broker| broker.is_active());
         let mut brokers = Vec::from_iter(active.map(|broker| (broker, evidence.demotion_of(broker))));

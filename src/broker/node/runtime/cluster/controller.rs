@@ -234,7 +234,8 @@ impl Controller {
 
             let end = active.tip.offset().next();
             let ctx = Context { image: &active.tip, rules: &*active.rules, defaults: active.settings.defaults };
-            request.want_shut_down = request.want_shut_down && !active.demotions.delays_shutdown(&ctx, id, now);
+            request.want_shut_down =
+                request.want_shut_down && !active.demotions.delays_shutdown(&ctx, &active.sessions, id, now);
             broker_heartbeat(&ctx, &mut active.sessions, &request, end, now)
         });
 

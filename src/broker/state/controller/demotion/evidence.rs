@@ -99,7 +99,7 @@ impl<'a> Evidence<'a> {
     }
 }
 
-fn longest_disk_delay(report: &DelayReport) -> i32 {
+pub(super) fn longest_disk_delay(report: &DelayReport) -> i32 {
     report.dirs.iter().map(|dir| dir.delay.longest_ms).max().unwrap_or(0)
 }
 

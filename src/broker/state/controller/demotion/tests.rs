@@ -268,13 +268,20 @@ fn a_shutdown_waits_until_the_demoted_replicas_that_it_needs_are_back_or_its_tim
                 world.change_partition(index, PartitionChangeRecord { isr: Some(isr.to_vec()), ..Default::default() });
             }
         };
-        let waits =
-            |world: &mut World, id| world.manager.delays_shutdown(&world.cluster.ctx(), BrokerId(id), world.now);
+        let waits = |world: &mut World, id| {
+            world.manager.delays_shutdown(&world.cluster.ctx(), &world.cluster.sessions, BrokerId(id), world.now)
+        };
 
         world.run(1);
         assert!(!waits(&mut world, 1));
         set_isrs(&mut world, &[1, 2]);
         assert!(!waits(&mut world, 3));
+
+        world = world.with(&[(3, Faults { disk_ms: 17_000, ..SLOW_DISK })]);
+        world.run(1);
+        assert!(!waits(&mut world, 1), "a stalled disk cannot take over");
+        world = world.with(&[(3, SLOW_DISK)]);
+        world.run(1);
 
         let mut seconds = 0;
         while waits(&mut world, 1) {
