@@ -118,6 +118,8 @@ pub(crate) struct WriteTimes {
     are_appends_slow: AtomicBool,
     /// The longest slow write since [`WriteTimes::take_delay`].
     longest_ms: AtomicU64,
+    /// The last result of [`WriteTimes::take_delay`].
+    recent_delay_ms: AtomicU64,
 }
 
 impl WriteTimes {
@@ -209,7 +211,16 @@ impl WriteTimes {
     /// Background syncs do not count, because no client waits for them.
     pub(crate) fn take_delay(&self) -> Duration {
         let waiting = self.appends.progress().oldest.max(self.syncs.progress().oldest);
-        Duration::from_millis(self.longest_ms.swap(0, Ordering::Relaxed)).max(waiting)
+        let delay = Duration::from_millis(self.longest_ms.swap(0, Ordering::Relaxed)).max(waiting);
+
+        self.recent_delay_ms.store(delay.as_millis() as u64, Ordering::Relaxed);
+        delay
+    }
+
+    /// Returns the delay of the last second.
+    #[inline]
+    pub(crate) fn recent_delay(&self) -> Duration {
+        Duration::from_millis(self.recent_delay_ms.load(Ordering::Relaxed))
     }
 }
 

@@ -3,6 +3,7 @@
 mod catch_up;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tracing::{debug, info, warn};
@@ -110,6 +111,11 @@ impl Partition {
     /// Returns whether the syncs of the log directory take so long that nothing else should wait for them.
     pub(crate) fn has_slow_syncs(&self) -> bool {
         self.home.load().flusher.is_slow()
+    }
+
+    /// Returns how long the writes to the log directory have waited in the last second.
+    pub(crate) fn disk_delay(&self) -> Duration {
+        self.home.load().flusher.appender().times().recent_delay()
     }
 
     /// Applies the leader's fetch response. `now` is the monotonic time used for backoff; the log uses wall-clock time.

@@ -41,6 +41,11 @@ const FULL_SCAN_INTERVAL_MS: i64 = 1000;
 const MAX_SCANNED_PER_INTERVAL: i64 = 4000;
 /// Maximum wait for records while a checkpoint is being written.
 const CHECKPOINT_POLL_MS: i32 = 10;
+/// From this delay of a disk on, its truncations run on its own threads, because they sync.
+const SLOW_DISK_DELAY: Duration = Duration::from_millis(100);
+/// From this delay on, a replica does only what the ISR needs. A truncation or a new segment would keep the partition locked
+/// until the disk responds, and with it the metadata changes of all disks. A demotion takes a little longer than this.
+const STALLED_DISK_DELAY: Duration = Duration::from_secs(4);
 /// Maximum number of partitions that a log line names.
 const MAX_LOGGED_PARTITIONS: usize = 5;
 /// Allowance for response bytes other than records: the headers of tens of thousands of partitions.
@@ -439,6 +444,10 @@ impl Fetcher {
             return;
         }
 
+        if entry.partition.disk_delay() >= STALLED_DISK_DELAY && !entry.partition.is_in_isr() {
+            entry.state.delay(now, self.settings.backoff_ms);
+        }
+
         let synced_offset = self.syncs.track(&entry.partition);
         let want = entry.state.wants(now);
         if let (None, Some(until)) = (want, entry.state.next_deadline()) {
@@ -623,11 +632,17 @@ impl Fetcher {
             return;
         }
 
+        let diverges = response.outcome.diverging.is_some();
+        if diverges && entry.partition.disk_delay() >= STALLED_DISK_DELAY {
+            entry.state.delay(TimestampMs::steady(), self.settings.backoff_ms);
+            self.changed.push(key);
+            return;
+        }
+
         let sent = *want;
-        let has_records =
-            response.outcome.error.is_ok() && response.outcome.diverging.is_none() && !response.records.is_empty();
+        let has_records = response.outcome.error.is_ok() && !diverges && !response.records.is_empty();
         let direct = if has_records { entry.partition.begin_direct_append() } else { None };
-        if has_records && direct.is_none() {
+        if (has_records && direct.is_none()) || (diverges && entry.partition.disk_delay() >= SLOW_DISK_DELAY) {
             self.appends.start(&entry.partition, entry.state.clone(), sent, response);
             self.last_served = Some(key);
             self.changed.push(key);
