@@ -68,7 +68,10 @@ impl WaitingTool {
 fn tools_wait_for_a_broker_that_starts_late() {
     let mut broker = Broker::start();
     let address = broker.bootstrap();
-    assert_eq!(run("kafka-topics @B --create --topic early", &address).code, 0);
+    // The verifiable producer does not retry, so it would fail on a topic that another tool is just creating.
+    for topic in ["early", "load"] {
+        assert_eq!(run(&format!("kafka-topics @B --create --topic {topic}"), &address).code, 0);
+    }
     broker.terminate();
 
     let cases = [
