@@ -134,9 +134,11 @@ fn follower_that_gives_up_the_remote_tier_is_caught() {
 
 #[test]
 fn remote_segment_from_a_diverged_log_is_caught() {
-    let violation = caught(Bug::SegmentEpochsIgnored);
+    // Such a segment also counts towards retention, which some seeds notice first.
     let rules = ["a remote read returns the records of the log", "every record is on disk or in a finished copy"];
-    assert!(rules.contains(&violation.rule), "{violation:?}");
+    let options = |seed| Options { bug: Bug::SegmentEpochsIgnored, ..Options::new(seed, 100) };
+    let mut violations = tiered_seeds().take(100).flat_map(|seed| simulate(options(seed)).1.oracle.take());
+    assert!(violations.any(|violation| rules.contains(&violation.rule)));
 }
 
 #[test]
