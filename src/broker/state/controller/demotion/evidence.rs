@@ -13,7 +13,7 @@ const MIN_DISK_DELAY_MS: i32 = 500;
 const MIN_PROBE_DELAY_MS: i32 = 150;
 /// A slow broker's delay is at least this many times that of its peers.
 const FACTOR: i32 = 4;
-/// A single observer cannot tell another broker's bad link from its own.
+/// A single observer cannot distinguish another broker's bad link from its own.
 const MIN_OBSERVERS: usize = 2;
 /// A broker that appends more than this, and more than twice as much as any other, is busy and not sick.
 const BUSY_BYTES_PER_SECOND: i64 = 10_000_000;
