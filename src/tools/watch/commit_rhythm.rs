@@ -19,8 +19,21 @@ pub struct CommitRhythms(HashMap<String, TrackedGroup>);
 pub(super) struct TrackedGroup {
     pub(super) state: GroupState,
     last_seen: i64,
+    stage: Stage,
     /// The first of the latest polls that lacked some of its offsets, for another reason than a missing leader.
     pub(super) unknown_since: Option<i64>,
+}
+
+/// How far the polls of a group have come.
+#[derive(Clone, Debug, Default)]
+enum Stage {
+    #[default]
+    New,
+    /// It has had one poll, which came before its evidence. This is its state before that poll.
+    AwaitsEvidence(Box<GroupState>),
+    Polled,
+    /// It belongs to a single run, so its time stands still between polls and after them.
+    Sampled,
 }
 
 impl CommitRhythms {
@@ -28,21 +41,47 @@ impl CommitRhythms {
         let visible = self.0.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
         let part = |(id, group): (&String, &TrackedGroup)| {
             let state = group.state.of_topics(|topic| grants.show(Resource::Topic(topic)));
-            (id.clone(), TrackedGroup { state, last_seen: group.last_seen, unknown_since: None })
+            (id.clone(), TrackedGroup { state, last_seen: group.last_seen, stage: Stage::Polled, unknown_since: None })
         };
         CommitRhythms(visible.map(part).collect())
     }
 
     /// Adds the result of a poll.
     pub(super) fn push(&mut self, groups: &[GroupSample], policy: &Policy, at: i64) {
+        groups.iter().for_each(|group| self.push_one(group, policy, at));
+        self.0.retain(|_, group| at - group.last_seen < RETENTION_MS);
+    }
+
+    /// Adds a poll of one group.
+    pub(super) fn push_one(&mut self, group: &GroupSample, policy: &Policy, at: i64) {
+        let expectation = policy.expectation(&group.id);
+        match self.0.get_mut(&group.id) {
+            Some(tracked) => tracked.push(group, expectation, at),
+            None => self.0.entry(group.id.clone()).or_default().push(group, expectation, at),
+        }
+    }
+
+    /// Applies the only poll of each new group again, now with its evidence. A first poll decides how old a backlog is.
+    pub(super) fn repeat_first_polls(&mut self, groups: &[GroupSample], policy: &Policy) {
         for group in groups {
-            let expectation = policy.expectation(&group.id);
-            match self.0.get_mut(&group.id) {
-                Some(tracked) => tracked.push(group, expectation, at),
-                None => self.0.entry(group.id.clone()).or_default().push(group, expectation, at),
+            let Some(tracked) = self.0.get_mut(&group.id) else { continue };
+            if let Stage::AwaitsEvidence(before) = &mut tracked.stage {
+                tracked.state = std::mem::take(before);
+                tracked.push(group, policy.expectation(&group.id), tracked.last_seen);
             }
         }
-        self.0.retain(|_, group| at - group.last_seen < RETENTION_MS);
+    }
+
+    /// Evaluates each group as of its last poll from now on. Time without polls is no time without progress.
+    pub(super) fn stop_clock(&mut self) {
+        self.0.values_mut().for_each(|tracked| tracked.stage = Stage::Sampled);
+    }
+
+    /// Returns the time at which to evaluate a group.
+    pub(super) fn time_of(&self, group: &str, now: i64) -> i64 {
+        self.get(group)
+            .filter(|tracked| matches!(tracked.stage, Stage::Sampled))
+            .map_or(now, |tracked| tracked.last_seen)
     }
 
     pub(super) fn get(&self, group: &str) -> Option<&TrackedGroup> {
@@ -73,6 +112,12 @@ impl CommitRhythms {
 impl TrackedGroup {
     fn push(&mut self, group: &GroupSample, expectation: Expectation, at: i64) {
         self.last_seen = at;
+        self.stage = match self.stage {
+            Stage::New => Stage::AwaitsEvidence(Box::new(self.state.clone())),
+            Stage::AwaitsEvidence(_) | Stage::Polled => Stage::Polled,
+            Stage::Sampled => Stage::Sampled,
+        };
+
         let is_unknown = group.untold.is_some() || {
             let verdicts = self.state.observe(&to_poll(group, expectation, at));
             verdicts.iter().any(|verdict| verdict.condition == Condition::Unknown)
@@ -108,7 +153,9 @@ mod tests {
     fn poll(history: &mut History, seconds: std::ops::RangeInclusive<i64>, committed: fn(i64) -> i64) -> String {
         let end = *seconds.end();
         seconds.step_by(5).for_each(|t| history.push_groups(&[group(t, committed(t))], t * 1000));
-        evaluate(&group(end, committed(end)), history, end * 1000, true).text
+        let cluster =
+            crate::snapshot::ClusterSnapshot { history: history.clone(), now: end * 1000, ..Default::default() };
+        evaluate(&group(end, committed(end)), &cluster, true).text
     }
 
     const EVERY_TEN_MINUTES: fn(i64) -> i64 = |t| t / 600 * 600;
@@ -116,7 +163,7 @@ mod tests {
     #[test]
     fn a_group_that_commits_rarely_is_stalled_only_after_missing_several_commits() {
         let mut history = History::default();
-        assert!(poll(&mut history, 0..=500, EVERY_TEN_MINUTES).starts_with("stalled"), "no rhythm is known yet");
+        assert!(poll(&mut history, 0..=500, EVERY_TEN_MINUTES).starts_with("no commit for"), "no rhythm is known yet");
         assert_eq!(poll(&mut history, 505..=2_900, EVERY_TEN_MINUTES), "ok");
         assert_eq!(history.commit_rhythms().usual_interval_ms("g"), Some(600_000));
         assert_eq!(history.group_out("g"), Some(1.0), "also between its commits");
@@ -136,6 +183,6 @@ mod tests {
     fn earlier_stalls_do_not_become_a_rhythm() {
         let mut history = History::default();
         let stalls_now_and_then = |t: i64| if t % 1_000 < 500 { t } else { t / 1_000 * 1_000 + 500 };
-        assert!(poll(&mut history, 0..=5_600, stalls_now_and_then).starts_with("stalled"));
+        assert!(poll(&mut history, 0..=5_600, stalls_now_and_then).starts_with("no commit for"));
     }
 }

@@ -4,15 +4,18 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::history::History;
 use super::inventory::Inventory;
 use super::merge::find_topic;
+use super::overtaking::{self, Position};
 use super::parts::Part;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample};
 use super::snapshot::ClusterSnapshot;
-use super::verdict::partition_states;
 use logbus_findings::Finding;
 use logbus_findings::forecasts::{ExpiringBacklog, FillingDisk, is_stalled};
+use logbus_forecast::RetentionPolicy;
 use logbus_forecast::retention::{Backlog, Progress};
+use logbus_lag::Assessment;
 use logbus_model::{SortRows as _, Uuid};
 
 /// Rates are measured over one to two times this window, which evens out bursts and commit intervals.
@@ -23,7 +26,7 @@ const RATE_WINDOW_MS: i64 = 300_000;
 #[serde(default)]
 pub(crate) struct Forecasts {
     disks: Vec<FillingDisk>,
-    backlogs: Vec<ExpiringBacklog>,
+    pub(crate) backlogs: Vec<ExpiringBacklog>,
 }
 
 /// Two earlier samples of each backlog that is at risk, by group, topic and partition.
@@ -83,9 +86,8 @@ impl ClusterSnapshot {
                     true => self.partition_tiers(name, offset.partition).and_then(|size| size.total_bytes),
                     false => partition_of(offset, topic).and_then(|p| p.size?.try_into().ok()),
                 };
-                let Some(mut backlog) = backlog(offset, topic, size, self.now).filter(|b| b.is_at_risk(&policy)) else {
-                    continue;
-                };
+                let is_at_risk = |b: &Backlog| b.is_at_risk(&policy) || overtaking::is_conceivable(offset, &policy);
+                let Some(mut backlog) = offset.backlog(size, self.now).filter(is_at_risk) else { continue };
                 if let Some((end, committed)) = offset.end.zip(offset.committed) {
                     let earlier = before.0.get(&key).and_then(|samples| samples.get(&offset.partition));
                     let (kept, progress) = advance(earlier.copied(), Offsets { at, end, committed });
@@ -99,28 +101,61 @@ impl ClusterSnapshot {
         if at_risk.is_empty() {
             return None;
         }
-        let forecasts = partition_states(group, &self.history, self.now).into_iter().filter_map(|state| {
-            let (backlog, policy) = at_risk.get(&(state.topic, state.partition))?;
-            let is_stalled = is_stalled(state.assessment.condition)?;
-            Some((state.topic, state.partition, Backlog { is_stalled, ..*backlog }.forecast(policy)?))
+        let forecasts = group.offsets.iter().zip(self.assessments(group)).filter_map(|(offset, verdict)| {
+            let (backlog, policy) = at_risk.get(&(&*offset.topic, offset.partition))?;
+            forecast_partition(&group.id, offset, &verdict, policy, *backlog)
         });
-        let (topic, partition, forecast) = forecasts.min_by_key(|(.., forecast)| forecast.in_ms)?;
-        Some(ExpiringBacklog { group: group.id.clone(), topic: topic.to_owned(), partition, forecast, skipped: None })
+        forecasts.min_by_key(|backlog| backlog.forecast.in_ms)
     }
+}
+
+impl History {
+    /// Returns the retention of a topic, if it is known.
+    pub(crate) fn retention(&self, topic: &str) -> Option<RetentionPolicy> {
+        let polled = self.inventory.as_ref().and_then(|inventory| inventory.retention(topic));
+        polled.map(|(_, policy)| policy).or_else(|| self.retentions.get(topic).copied())
+    }
+}
+
+/// Returns the forecast for one partition: from its backlog, or because retention keeps overtaking the group.
+pub(crate) fn forecast_partition(
+    group: &str,
+    offset: &GroupOffset,
+    verdict: &Assessment,
+    policy: &RetentionPolicy,
+    backlog: Backlog,
+) -> Option<ExpiringBacklog> {
+    let by_backlog =
+        is_stalled(verdict.condition).and_then(|is_stalled| Backlog { is_stalled, ..backlog }.forecast(policy));
+    let position = Position::of(offset, verdict, backlog.log.map(|(_, bytes)| bytes));
+
+    let (forecast, skipped) = match position.and_then(|position| overtaking::evaluate(&position, policy)) {
+        Some(overtaken) if overtaken.skipped.is_some() || by_backlog.is_none() => {
+            (overtaken.forecast, overtaken.skipped)
+        }
+        _ => (by_backlog?, None),
+    };
+    let topic = offset.topic.clone();
+    Some(ExpiringBacklog { group: group.to_owned(), topic, partition: offset.partition, forecast, skipped })
 }
 
 fn partition_of<'a>(offset: &GroupOffset, topic: &'a TopicSample) -> Option<&'a PartitionSample> {
     topic.partitions.get(usize::try_from(offset.partition).ok()?)
 }
 
-fn backlog(offset: &GroupOffset, topic: &TopicSample, size: Option<i64>, now: i64) -> Option<Backlog> {
-    let waiting = offset.waiting.as_ref().filter(|waiting| waiting.written > Some(0));
-    Some(Backlog {
-        lag: offset.lag?.try_into().ok()?,
-        age_ms: waiting.and_then(|waiting| waiting.ms(offset.committed, now).try_into().ok()),
-        log: partition_of(offset, topic).and_then(|p| Some((p.end? - p.start?, size?))),
-        ..Backlog::default()
-    })
+impl GroupOffset {
+    /// Returns its unread records in a log of `size` bytes.
+    pub(crate) fn backlog(&self, size: Option<i64>, now: i64) -> Option<Backlog> {
+        let waiting = self.waiting.as_ref().filter(|waiting| waiting.written > Some(0));
+        let offsets = self.end.zip(self.start).map(|(end, start)| end - start);
+
+        Some(Backlog {
+            lag: self.lag?.try_into().ok()?,
+            age_ms: waiting.and_then(|waiting| waiting.ms(self.committed, now).try_into().ok()),
+            log: offsets.zip(size),
+            ..Backlog::default()
+        })
+    }
 }
 
 /// Returns the samples to keep, and the progress since the older one.

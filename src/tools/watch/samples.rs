@@ -5,8 +5,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::parts::ByPartition;
 use super::recording::keyed;
 use logbus_client::Liveness;
+use logbus_lag::{Assessment, Gap, ReadError};
 use logbus_model::{Uuid, uuid_as_text};
 use logbus_ops::groups::Deliveries;
 use logbus_ops::lag::Activity;
@@ -219,6 +221,22 @@ pub struct GroupOffset {
 }
 
 impl GroupSample {
+    /// Returns the evidence of its offsets.
+    pub(crate) fn waiting(&self) -> ByPartition<Waiting> {
+        let of_topic = |offsets: &[GroupOffset]| {
+            let partitions = offsets.iter().filter_map(|offset| Some((offset.partition, offset.waiting.clone()?)));
+            (offsets[0].topic.clone(), partitions.collect())
+        };
+        self.offsets.chunk_by(|a, b| a.topic == b.topic).map(of_topic).collect()
+    }
+
+    /// Replaces the evidence of its offsets.
+    pub(crate) fn set_waiting(&mut self, mut waiting: ByPartition<Waiting>) {
+        for offset in &mut self.offsets {
+            offset.waiting = waiting.get_mut(&offset.topic).and_then(|topic| topic.remove(&offset.partition));
+        }
+    }
+
     /// Returns the deliveries of a share group, if the leaders of all its partitions report them.
     pub fn deliveries(&self) -> Option<Deliveries> {
         Deliveries::total(self.offsets.iter().map(GroupOffset::deliveries))
@@ -238,13 +256,19 @@ impl GroupOffset {
 }
 
 /// The timestamp of a group's next unconsumed record.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Waiting {
     /// The committed offset at the time of the poll.
     pub committed: i64,
     /// The record's timestamp, in milliseconds since the epoch. `None` if the group had consumed everything.
     pub written: Option<i64>,
+    /// Whether the record could not be read, so that `written` says nothing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_record: bool,
+    /// Whether that is because the topic may not be read.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_denied: bool,
     /// The time of the poll.
     pub looked: i64,
     /// The owner of the open transaction that blocks the record.
@@ -255,6 +279,17 @@ pub struct Waiting {
 }
 
 impl Waiting {
+    /// Adds to an assessment what only the poller knows: why evidence is missing, and whether a commit has jumped.
+    pub(crate) fn complete(&self, assessment: &mut Assessment) {
+        let activity = self.activity.as_ref();
+        assessment.jump = activity.and_then(|activity| activity.jump);
+        assessment.read_error = match assessment.gap {
+            Some(Gap::Record) => self.is_denied.then_some(ReadError::Denied),
+            Some(Gap::History) => activity.and_then(|activity| activity.history_error),
+            _ => None,
+        };
+    }
+
     /// Returns the age of the next record for a group whose committed offset is now `committed`. If the group has
     /// advanced since the poll, the age at the poll is the best estimate. If it had consumed everything, any record
     /// arrived after the poll.

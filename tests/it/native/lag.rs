@@ -1,6 +1,8 @@
 //! Consumer lag in every interface that reports it, with deleted records, missing commits, and offsets past the log
 //! end.
 
+use std::time::Duration;
+
 use logbus_client::{ClientConfig, Cluster};
 use logbus_model::TimestampMs;
 use serde_json::Value;
@@ -8,6 +10,7 @@ use serde_json::Value;
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin, wait_until};
 use crate::support::http::{cluster, get};
 use crate::support::share_member::ShareMember;
+use crate::support::slow_link::SlowLink;
 use crate::support::test_client::{TestClient, batch_of};
 
 fn run(broker: &Broker, words: &str) -> CommandResult {
@@ -64,6 +67,28 @@ fn each_groups_role_and_limit_are_shown() {
     let row = &document["data"][0];
     assert_eq!([&row["role"], &row["role_source"]], ["service", "declared"]);
     assert_eq!(row["limit_ms"], 120_000);
+}
+
+#[test]
+fn health_and_lag_take_at_most_thirty_round_trips() {
+    let broker = Broker::start();
+    done(&broker, "topics create t -p 3");
+    produce_records(&broker, 0, 100);
+    for group in 0..20 {
+        done(
+            &broker,
+            &format!("groups reset-offsets g{group} --topic t --to-offset {} --create --execute", group % 2 * 100),
+        );
+    }
+
+    let link = SlowLink::start(&broker.bootstrap(), Duration::from_millis(150));
+    let mapping = format!("{}={}", broker.bootstrap(), link.address);
+    for command in ["health", "lag"] {
+        let ran = command_result(logbus([command, "-b", &link.address, "--map-address", &mapping]).output().unwrap());
+        let round_trips = link.take_round_trips();
+        assert_eq!(ran.code, 0, "{}{}", ran.out, ran.err);
+        assert!((1..=30).contains(&round_trips), "{command} took {round_trips} round trips");
+    }
 }
 
 #[test]

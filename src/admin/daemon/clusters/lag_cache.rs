@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use logbus_client::{Cluster, Topics};
 use logbus_ops::groups::{self, DescribedGroup};
-use logbus_ops::lag::{Measurement, current_lag};
+use logbus_watch::lag::{Measurement, current_lag};
 
 /// How long a result is cached.
 const CACHE_TTL: Duration = Duration::from_secs(5);

@@ -19,13 +19,14 @@ use logbus_client::shortfall::Part;
 use logbus_client::{ClientError, Cluster, ErrorKind, Topics};
 use logbus_findings::forecasts::ExpiringBacklog;
 use logbus_findings::group::{declare, delete_offsets, describe_limit};
-use logbus_findings::{Finding, GROUP_SAMPLE, GroupEvidence, GroupVerdict, Kind};
+use logbus_findings::{Finding, GroupVerdict, Kind, Next};
 use logbus_lag::{AgeSource, Assessment, Condition, Doubt, Policy, Status, Supervision};
 use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, format, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::Deliveries;
-use logbus_ops::lag::{self, Measurement, PartitionVerdict, Query, Sample, TopicDeliveries, TopicLag};
+use logbus_ops::lag::{PartitionVerdict, TopicDeliveries, TopicLag};
 use logbus_ops::topic_patterns::is_pattern;
+use logbus_watch::lag::{self, MAX_SAMPLE, Measurement, Query, Sample};
 
 /// Show consumer lag and the estimated time to catch up
 #[derive(Debug, clap::Args)]
@@ -121,7 +122,7 @@ impl Args {
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let groups = (!self.groups.is_empty()).then(|| self.groups.clone());
-        let sample = self.sample.map_or(Sample::UntilDecided(GROUP_SAMPLE), Sample::Fixed);
+        let sample = self.sample.map_or(Sample::UntilDecided(MAX_SAMPLE), Sample::Fixed);
         let config = &self.connect.lag_policy_with_connect()?;
         let activity = match self.sample {
             Some(time) => format!("measuring consumption for {}", display::duration(time)),
@@ -138,20 +139,20 @@ impl Args {
 
             let loaded = config.load(&cluster).await;
             let policy = &loaded.policy;
-            let query = Query { topics, policy, ..Query::of(groups.as_deref(), sample) };
+            let query = Query { topics, policy, needs_causes: true, ..Query::of(groups.as_deref(), sample) };
             let (lags, view) = tokio::join!(lag::measure(&cluster, query), cluster.visibility());
             let (lags, mut view) = (lags?, view?);
             view.all_groups |= groups.is_some();
             view.all_topics |= named_topic.is_some();
-
-            let (deliveries, causes) =
-                tokio::join!(lags.deliveries(&cluster), Box::pin(GroupEvidence::fetch(&cluster, &lags, policy)));
-            Ok::<_, OpsError>((lags, deliveries, causes, view, loaded))
+            Ok::<_, OpsError>((lags, view, loaded))
         };
-        let ((Measurement { mut rows, mut shortfalls, .. }, deliveries, causes, view, loaded), evidence) =
-            self.connect.run_with_evidence(&activity, operation)?;
+        let ((lags, view, loaded), evidence) = self.connect.run_with_evidence(&activity, operation)?;
+        let keys = lags.rows.iter().map(|row| (row.group.clone(), row.topic.clone()));
+        let verdicts = BTreeMap::from_iter(keys.zip(lags.row_verdicts()));
+        let Measurement { mut rows, mut shortfalls, deliveries, expiring, forecast_shortfalls, .. } = lags;
+
         reporter.add_evidence(&evidence);
-        causes.shortfalls.iter().cloned().for_each(|shortfall| reporter.note(shortfall));
+        forecast_shortfalls.into_iter().for_each(|shortfall| reporter.note(shortfall));
         let policy = &unreadable::policy(loaded, reporter);
         if !view.all_groups {
             // With Describe on the cluster, the list has other people's groups too.
@@ -174,7 +175,7 @@ impl Args {
                 reporter.add_error(Part::Partitions, error);
             }
         }
-        let verdicts = verdicts_by_row(&rows, &causes, policy);
+
         let verdict_of = |row: &TopicLag| &verdicts[&(row.group.clone(), row.topic.clone())];
         rows.sort_rows_by_key(|row| {
             let is_running = !policy.ignores(&row.group) && !row.condition.is_inactive();
@@ -182,10 +183,8 @@ impl Args {
         });
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
-            let shown: Vec<LagRow<'_>> = rows
-                .iter()
-                .map(|row| LagRow::new(row, verdict_of(row), &deliveries, &causes.expiring, policy))
-                .collect();
+            let shown: Vec<LagRow<'_>> =
+                rows.iter().map(|row| LagRow::new(row, verdict_of(row), &deliveries, &expiring, policy)).collect();
             reporter.show("lag", &shown, names, |is_wide, style| table(&shown, is_wide, style))?;
             if !has_limit && self.output.is_table() && !self.output.is_wide() && !self.output.is_arranged() {
                 print_roles(&rows, policy);
@@ -194,7 +193,7 @@ impl Args {
         }
         if self.output.is_table() {
             print_causes(rows.iter().map(verdict_of));
-            print_forecasts(&causes.expiring);
+            print_forecasts(&expiring);
         }
         if reporter.is_complete() && self.output.is_table() {
             self.print_hints(&rows, gap.is_some());
@@ -307,27 +306,13 @@ fn print_declaration(rows: &[TopicLag], policy: &Policy) {
         let oldest = failing.max_by_key(|verdict| verdict.age.map(|age| age.ms));
         if let Some(hint) = oldest.and_then(|oldest| declare::hint(&row.group, oldest, policy.expectation(&row.group)))
         {
-            return note!("hint: {}", cell(&hint));
+            return note!("hint: {}", cell(&hint.to_string()));
         }
 
         if let Some(doubtful) = row.assessments.iter().find(|verdict| verdict.doubt == Some(Doubt::Undeclared)) {
             return note!("hint: {}\nnext: {}", declare::OTHER_ROLES, declare::advice(&row.group, doubtful));
         }
     }
-}
-
-/// Evaluates each group on each of its topics. The rows of a group must be next to each other.
-fn verdicts_by_row(
-    rows: &[TopicLag],
-    causes: &GroupEvidence,
-    policy: &Policy,
-) -> BTreeMap<(String, String), GroupVerdict> {
-    let mut all = BTreeMap::new();
-    for rows in rows.chunk_by(|a, b| a.group == b.group) {
-        let keys = rows.iter().map(|row| (row.group.clone(), row.topic.clone()));
-        all.extend(keys.zip(causes.verdicts_by_topic(&rows[0].group, rows, policy)));
-    }
-    all
 }
 
 /// Shows why the first few groups are behind, and what ends that.
@@ -358,12 +343,11 @@ fn print_wrapped(label: &str, text: &str) {
     note!("{}", wrapped(label, text, 2).trim_end());
 }
 
-/// A command stays on one line, so that it can be copied.
-fn print_next(next: &str) {
-    if next.contains("logbus ") {
-        note!("next: {}", cell(next));
+fn print_next(next: &Next) {
+    if next.has_command() {
+        note!("next: {}", cell(&next.to_string()));
     } else {
-        print_wrapped("next: ", next);
+        print_wrapped("next: ", &next.to_string());
     }
 }
 

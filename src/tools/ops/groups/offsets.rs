@@ -1,11 +1,12 @@
 //! Committed offsets and lag of a group, by partition.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
 
 use serde::Serialize;
 
 use super::position::GroupPosition;
-use super::{DescribedGroup, ListedGroup, share};
+use super::{DescribedGroup, ListedGroup, describe_any, describe_listed, share};
 use crate::Result;
 use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_lag::{Offsets, Outage};
@@ -14,6 +15,8 @@ use logbus_tasks::JoinSet;
 
 /// Maximum number of groups per OffsetFetch request.
 const MAX_GROUPS_PER_REQUEST: usize = 500;
+/// A share group's coordinator asks other brokers for its offsets, and waits long for one that hangs.
+const SHARE_OFFSETS_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A group's committed offset and lag in one partition. Unavailable values are `None`, so that one failing partition
 /// does not hide the others.
@@ -113,6 +116,52 @@ pub async fn offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<
     rows_of(cluster, groups, &committed, Partitions::OfTopics).await
 }
 
+/// Describes listed groups, and fetches what [`offsets_of`] does meanwhile. Omits groups that were deleted since the listing.
+///
+/// # Errors
+/// As for [`offsets_of`].
+pub async fn describe_with_offsets(cluster: &Cluster, listed: &[ListedGroup]) -> Result<GroupOffsets> {
+    let (responses, committed) = tokio::join!(describe_listed(cluster, listed), committed_by_listed(cluster, listed));
+    let (described, failed) = split(responses?);
+    let offsets = rows_of(cluster, &described, &committed, Partitions::OfTopics).await?;
+    Ok(GroupOffsets { described, offsets, failed })
+}
+
+/// Like [`describe_with_offsets`], for groups of which only the names are known.
+///
+/// # Errors
+/// As for [`offsets_of`].
+pub async fn describe_named_with_offsets(cluster: &Cluster, names: &[String]) -> Result<GroupOffsets> {
+    let (described, failed) = split(describe_any(cluster, names).await?);
+    let offsets = offsets_of(cluster, &described).await?;
+    Ok(GroupOffsets { described, offsets, failed })
+}
+
+/// Some groups with their offsets.
+#[derive(Debug)]
+pub struct GroupOffsets {
+    /// The groups that could be described.
+    pub described: Vec<DescribedGroup>,
+    /// The offsets of each of them.
+    pub offsets: Vec<Result<Vec<PartitionLag>>>,
+    /// The other groups, each with its error.
+    pub failed: Vec<(String, ClientError)>,
+}
+
+fn split(
+    responses: Vec<(String, Result<DescribedGroup, ClientError>)>,
+) -> (Vec<DescribedGroup>, Vec<(String, ClientError)>) {
+    let mut described = Vec::with_capacity(responses.len());
+    let mut failed = Vec::new();
+    for (name, response) in responses {
+        match response {
+            Ok(group) => described.push(group),
+            Err(error) => failed.push((name, error)),
+        }
+    }
+    (described, failed)
+}
+
 /// Like [`offsets`], for many groups. Returns one result per group, in order.
 ///
 /// # Errors
@@ -124,7 +173,7 @@ pub async fn listed_offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> 
 
 /// The partitions for which a group gets a row.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Partitions {
+enum Partitions {
     CommittedOrAssigned,
     /// All partitions of the topics that it consumes.
     OfTopics,
@@ -171,7 +220,7 @@ async fn committed_by(cluster: &Cluster, coordinators: Vec<(&str, i32)>) -> Comm
 }
 
 /// Compares the committed offsets of groups with the logs. Returns one result per group, in order.
-pub(crate) async fn rows_of(
+async fn rows_of(
     cluster: &Cluster,
     groups: &[DescribedGroup],
     committed: &CommittedByGroup,
@@ -186,11 +235,19 @@ pub(crate) async fn rows_of(
         add_remaining_partitions(cluster, groups, &mut consumed).await?;
     }
 
+    let mut requests = JoinSet::new();
+    for group in groups.iter().filter(|group| group.is_share()) {
+        let (cluster, group) = (cluster.clone(), group.clone());
+        requests.spawn(async move { (group.group.clone(), share_rows(&cluster, &group).await) });
+    }
+
     let ends = LogBounds::fetch(cluster, &consumed.iter().flatten().cloned().collect()).await?;
+    let mut shared: HashMap<_, _> = HashMap::from_iter(requests.join_all().await);
+
     let mut results = Vec::with_capacity(groups.len());
     for (group, consumed) in groups.iter().zip(consumed) {
         results.push(match committed.get(&group.group) {
-            _ if group.is_share() => share_rows(cluster, group).await,
+            _ if let Some(rows) = shared.remove(&group.group) => rows,
             Some(Ok(committed)) => Ok(rows(group, committed, &ends, consumed)),
             Some(Err(e)) => Err(e.clone().into()),
             None => Err(missing_group_error(&group.group).into()),
@@ -245,7 +302,13 @@ fn missing_group_error(group: &str) -> ClientError {
 /// Returns the lag of a share group, with start offsets in place of committed offsets. Prefers the lag that the broker
 /// reports, which is more accurate than the difference of the offsets.
 async fn share_rows(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<PartitionLag>> {
-    let starts = share::start_offsets(cluster, &group.group).await?;
+    let request = share::start_offsets(cluster, &group.group);
+    let Ok(starts) = tokio::time::timeout(cluster.extend_for_latency(SHARE_OFFSETS_TIMEOUT), request).await else {
+        let subject = format!("cannot read the offsets of group {}", group.group);
+        return Err(ClientError::refused(subject, ErrorCode::RequestTimedOut, None).into());
+    };
+    let starts = starts?;
+
     let at = |row: &share::StartOffset| (row.topic.clone(), row.partition);
     let known = starts.iter().map(|row| match (row.error, row.start) {
         (Some(code), _) => (at(row), Err(code)),

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::groups::{Deliveries, DescribedGroup};
-use logbus_lag::{Commits, LastRun, Logged, RebalanceLoop, Subscription, is_rebalancing};
+use logbus_lag::{Commits, Jump, LastRun, Logged, ReadError, RebalanceLoop, Subscription, is_rebalancing};
 
 /// Evidence about a group on one partition that its offsets do not give. The default is no evidence.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Activity {
     /// Whether the group has no protocol type. Its consumers use `assign()`, so they never appear as members.
@@ -22,6 +22,15 @@ pub struct Activity {
     /// The deliveries of a share group, if the partition's leader reports them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deliveries: Option<Deliveries>,
+    /// The records produced per second before the first poll, according to their timestamps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_rate: Option<f64>,
+    /// A recent commit that has jumped from an offset which is now deleted. Only the first poll looks for one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jump: Option<Jump>,
+    /// The reason why the offsets topic could not be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history_error: Option<ReadError>,
     /// This and the following are the fields of [`Logged`] with the same names.
     pub subscription: Subscription,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -72,9 +81,10 @@ impl Activity {
     pub fn aged(mut self, ms: i64) -> Activity {
         let unchanged_ms = self.commits.as_mut().map(|commits| &mut commits.unchanged_ms);
         let rejoin_ms = self.rebalance_loop.as_mut().map(|found| &mut found.previous_rejoin_ms);
+        let jump_ms = self.jump.as_mut().map(|jump| &mut jump.began_ms);
         let run_ms = self.last_run.iter_mut().flat_map(|run| [&mut run.started_ms, &mut run.seen_ms]);
         let others = [self.covered_ms.as_mut(), self.resumed_ms.as_mut(), self.new_record_ms.as_mut()];
-        for age in [unchanged_ms, rejoin_ms].into_iter().chain(others).flatten().chain(run_ms) {
+        for age in [unchanged_ms, rejoin_ms, jump_ms].into_iter().chain(others).flatten().chain(run_ms) {
             *age = age.saturating_add(ms.max(0));
         }
         self

@@ -3,7 +3,7 @@
 //! OffsetFetch returns no timestamps, and DescribeGroups returns no generation. The offsets topic has both, so it shows
 //! what a sample of a few seconds cannot. Reading it needs the Read ACL on that topic, and some hosted services hide it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How much of the offsets topic to read. A record has about 100 bytes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Extent {
+pub struct Extent {
     window_ms: i64,
     max_per_partition: i64,
     max_records: i64,
@@ -35,22 +35,50 @@ pub(super) struct Extent {
 
 impl Extent {
     /// The last hour, within a budget that all groups share.
-    const HOUR: Extent = Extent { window_ms: HISTORY_MS, max_per_partition: 50_000, max_records: 200_000 };
-    /// The same for the time in which a group without a consumer is not abandoned yet.
-    pub(super) const DAY: Extent = Extent { window_ms: ABANDONED_MS, ..Extent::HOUR };
+    pub const HOUR: Extent = Extent { window_ms: HISTORY_MS, max_per_partition: 50_000, max_records: 200_000 };
     /// The latest commits. A group's budget does not depend on the other groups, so neither does its verdict.
-    pub(super) const LATEST: Extent = Extent { window_ms: HISTORY_MS, max_per_partition: 4_000, max_records: i64::MAX };
+    pub const LATEST: Extent = Extent { window_ms: HISTORY_MS, max_per_partition: 4_000, max_records: i64::MAX };
     /// The same for a group whose latest commits have not decided its verdict.
-    pub(super) const DEEP: Extent = Extent { window_ms: ABANDONED_MS, max_per_partition: 20_000, ..Extent::LATEST };
+    const DEEP: Extent = Extent { window_ms: ABANDONED_MS, max_per_partition: 20_000, ..Extent::LATEST };
 }
 
 /// The result of a read.
 #[derive(Debug, Default)]
-pub(super) struct Histories {
+pub struct Histories {
     /// The history of each group whose partition of the offsets topic was read to its end.
-    pub(super) complete: HashMap<String, GroupHistory>,
+    pub complete: HashMap<String, GroupHistory>,
     /// The reason why other groups have none.
-    pub(super) error: Option<ReadError>,
+    pub error: Option<ReadError>,
+    /// The groups whose partition was read from its first offset, so that they have no older records.
+    whole: HashSet<String>,
+}
+
+impl Histories {
+    /// Reads the histories of some groups.
+    pub async fn read(cluster: &Cluster, groups: &[&str], extent: Extent) -> Histories {
+        let mut histories = Histories::default();
+        if !groups.is_empty()
+            && let Err(error) = read_into(cluster, groups, extent, &mut histories, &mut |_, _, _| {}).await
+        {
+            histories.error = Some(error);
+        }
+        histories
+    }
+
+    /// Extends the histories of some groups to the time after which a group without a consumer is abandoned. A group
+    /// keeps its history if that fails.
+    pub async fn read_further_back(&mut self, cluster: &Cluster, groups: &[&str]) {
+        let (whole, clipped): (Vec<&str>, Vec<&str>) = groups.iter().partition(|group| self.whole.contains(**group));
+
+        let since = TimestampMs::now() + -Extent::DEEP.window_ms;
+        for group in whole {
+            if let Some(history) = self.complete.get_mut(group) {
+                *history = std::mem::take(history).covering(Some(since.0));
+            }
+        }
+
+        self.complete.extend(Histories::read(cluster, &clipped, Extent::DEEP).await.complete);
+    }
 }
 
 /// Record types, which are the first two bytes of a key.
@@ -70,18 +98,7 @@ struct Scan {
 
 /// Returns the history of each group whose partition of the offsets topic could be read to its end.
 pub(crate) async fn read(cluster: &Cluster, groups: &[&str]) -> HashMap<String, GroupHistory> {
-    read_back(cluster, groups, Extent::HOUR).await.complete
-}
-
-/// Like [`read`], for another extent.
-pub(super) async fn read_back(cluster: &Cluster, groups: &[&str], extent: Extent) -> Histories {
-    let mut histories = Histories::default();
-    if !groups.is_empty()
-        && let Err(error) = read_into(cluster, groups, extent, &mut histories, &mut |_, _, _| {}).await
-    {
-        histories.error = Some(error);
-    }
-    histories
+    Histories::read(cluster, groups, Extent::HOUR).await.complete
 }
 
 /// Returns the recent rebalances of a group that reads `topics`, or `None` if its records cannot all be read.
@@ -143,8 +160,12 @@ async fn read_into(
     }
 
     let mut finish = |histories: Option<HashMap<String, GroupHistory>>, scan: &Scan| {
-        let covered = histories.into_iter().flatten();
-        result.complete.extend(covered.map(|(group, history)| (group, history.covering(scan.covered_from_ms))));
+        for (group, history) in histories.into_iter().flatten() {
+            if scan.from == 0 {
+                result.whole.insert(group.clone());
+            }
+            result.complete.insert(group, history.covering(scan.covered_from_ms));
+        }
     };
     for (index, scan) in scans.iter().filter(|(_, scan)| scan.from >= scan.end) {
         finish(histories.remove(index), scan);

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::Activity;
-use super::commit_log::{self, Extent};
 use crate::groups::{DescribedGroup, PartitionLag};
 use crate::{Refusal, Result};
 use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
@@ -15,61 +14,8 @@ use logbus_model::{CollectRows as _, ErrorCode, OFFSETS_TOPIC, TimestampMs};
 const ARRIVAL_WINDOW_MS: i64 = 60_000;
 const MIN_ARRIVAL_WINDOW_MS: i64 = 10_000;
 
-/// Returns whether a group's history can change its verdict: it has unread records, or no known partitions.
-fn needs_history(rows: &[PartitionLag]) -> bool {
-    let has_unread = |row: &PartitionLag| row.lag > Some(0) || row.position().is_some_and(|p| p.deleted_unread() > 0);
-    rows.is_empty() || rows.iter().any(has_unread)
-}
-
-/// How much of the offsets topic to read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scan {
-    /// The last hour.
-    Recent,
-    /// Also the last day of the groups without members, which shows the services that have stopped.
-    First,
-}
-
-/// What the offsets topic shows of one group.
-#[derive(Debug)]
-pub struct ScannedGroup {
-    /// The evidence about each of its rows.
-    pub activities: BTreeMap<At, Activity>,
-    /// If it has no rows: the topics that its members have subscribed to.
-    pub uncommitted_topics: Vec<String>,
-}
-
-/// Like [`activities`], with the groups' limits.
-pub async fn scan_activities(
-    cluster: &Cluster,
-    groups: &[DescribedGroup],
-    rows: &[Vec<PartitionLag>],
-    policy: &Policy,
-    scan: Scan,
-) -> Vec<ScannedGroup> {
-    let wanted = groups.iter().zip(rows).filter(|(group, rows)| !group.is_share() && needs_history(rows));
-    let mut histories =
-        commit_log::read(cluster, &Vec::from_iter(wanted.clone().map(|(group, _)| &*group.group))).await;
-    if scan == Scan::First {
-        let empty = wanted.filter(|(group, _)| group.members.is_empty()).map(|(group, _)| &*group.group);
-        histories.extend(commit_log::read_back(cluster, &Vec::from_iter(empty), Extent::DAY).await.complete);
-    }
-    let all: Vec<_> = groups.iter().zip(rows).map(|(group, rows)| (group, rows.as_slice())).collect();
-    let activities = summarize(cluster, &histories, &all, policy).await;
-    let now_ms = TimestampMs::now().0;
-    let scanned = |(&(group, rows), activities): (&(&DescribedGroup, &[PartitionLag]), Vec<Activity>)| {
-        let history = histories.get(&group.group).filter(|_| rows.is_empty());
-        let topics = history.map(|history| history.uncommitted_topics(!group.members.is_empty(), now_ms));
-        ScannedGroup {
-            activities: rows.iter().map(PartitionLag::at).zip(activities).collect(),
-            uncommitted_topics: topics.unwrap_or_default().to_vec(),
-        }
-    };
-    all.iter().zip(activities).map(scanned).collect()
-}
-
 /// Returns the evidence for each row of each group.
-pub(super) async fn summarize(
+pub async fn summarize(
     cluster: &Cluster,
     histories: &HashMap<String, GroupHistory>,
     groups: &[(&DescribedGroup, &[PartitionLag])],
@@ -83,7 +29,8 @@ pub(super) async fn summarize(
         let limit_ms = policy.expectation(&group.group).limit_ms;
         let summary = histories.get(&group.group).unwrap_or(&none).summary(now_ms, limit_ms);
         let activity = |row: &PartitionLag| {
-            Activity::from(summary.of_partition(&row.topic, row.partition, row.committed))
+            let owner = row.member.and_then(|index| group.members.get(index)).map(|member| member.id.as_str());
+            Activity::from(summary.of_assigned(&row.topic, row.partition, row.committed, owner))
                 .on_topic_of(group, &row.topic)
         };
         all.push(Vec::from_iter(rows.iter().map(activity)));
@@ -116,7 +63,7 @@ async fn first_records_from(cluster: &Cluster, times: &BTreeMap<At, i64>) -> BTr
 }
 
 /// Estimates each partition's recent arrival rate from record timestamps. It misses backfilled records.
-pub(super) async fn arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> BTreeMap<At, f64> {
+pub async fn arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> BTreeMap<At, f64> {
     let now_ms = TimestampMs::now().0;
     let ends: BTreeMap<At, i64> = rows.iter().filter_map(|row| Some((row.at(), row.end?))).to_map();
     let times = ends.keys().map(|at| (at.clone(), now_ms - ARRIVAL_WINDOW_MS)).to_map();
@@ -130,7 +77,7 @@ pub(super) async fn arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> 
 }
 
 /// Reports partitions of the offsets topic without a leader. No broker lists their groups, and none returns an error.
-pub(crate) async fn missing_coordinators(cluster: &Cluster) -> Result<Option<Shortfall>> {
+pub async fn missing_coordinators(cluster: &Cluster) -> Result<Option<Shortfall>> {
     let metadata = cluster.recent_metadata(&[OFFSETS_TOPIC.to_owned()]).await?;
     let offline = metadata.topics.values().flat_map(|topic| &topic.partitions).filter(|p| p.leader < 0).count();
     let message = format!("their coordinator is unavailable (offline partitions of {OFFSETS_TOPIC}: {offline})");

@@ -57,7 +57,7 @@ pub struct TopicLag {
 
 impl TopicLag {
     /// Sums up the partitions of one topic.
-    pub(super) fn new(group: &DescribedGroup, measured: &[Measured]) -> TopicLag {
+    pub fn new(group: &DescribedGroup, measured: &[Measured]) -> TopicLag {
         let partitions: Vec<PartitionVerdict> = measured.iter().map(Measured::verdict).collect();
         let assessments: Vec<Assessment> = measured.iter().map(|each| each.assessment).collect();
         let Worst { condition, example, ids } = Worst::of(&partitions, &assessments);
@@ -233,13 +233,20 @@ impl Deref for PartitionVerdict {
 }
 
 /// Everything that was measured in one partition.
-pub(super) struct Measured {
-    pub(super) row: PartitionLag,
-    pub(super) assessment: Assessment,
-    pub(super) next: Option<Next>,
-    pub(super) held_by: Option<String>,
-    pub(super) in_rate: Option<f64>,
-    pub(super) out_rate: Option<f64>,
+#[derive(Debug)]
+pub struct Measured {
+    /// The offsets.
+    pub row: PartitionLag,
+    /// The result of the state machine.
+    pub assessment: Assessment,
+    /// The first unread item, if it could be read.
+    pub next: Option<Next>,
+    /// The open transaction that blocks it.
+    pub held_by: Option<String>,
+    /// The records produced per second.
+    pub in_rate: Option<f64>,
+    /// The records consumed per second.
+    pub out_rate: Option<f64>,
 }
 
 impl Measured {

@@ -56,7 +56,7 @@ pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Ve
 }
 
 /// Like [`first_unread`], and adds the topics that may not be read to `denied`.
-pub(super) async fn find_unread(
+pub async fn find_unread(
     cluster: &Cluster,
     groups: &[Vec<PartitionLag>],
     denied: &mut BTreeSet<String>,
@@ -69,7 +69,9 @@ pub(super) async fn find_unread(
     };
     let mut behind: BTreeMap<LogPosition, i64> =
         groups.iter().flatten().filter_map(resumes_at).filter(|(_, left)| *left > 0).to_map();
-    behind.retain(|((topic, _), _), _| unread::may_read(cluster, topic) && !denied.contains(topic));
+    denied
+        .extend(behind.keys().map(|((topic, _), _)| topic).filter(|topic| !unread::may_read(cluster, topic)).cloned());
+    behind.retain(|((topic, _), _), _| !denied.contains(topic));
     let mut missing: Vec<(LogPosition, i64)> = behind.into_iter().collect();
     let topics = groups.iter().filter(|_| missing.len() > MAX_FETCHED_PARTITIONS);
     let topics = topics.flat_map(|rows| rows.chunk_by(|a, b| a.topic == b.topic));

@@ -10,10 +10,11 @@ use logbus_client::Cluster;
 use logbus_findings::declarations::{LoadedPolicy, PolicyConfig};
 use logbus_findings::forecasts::ExpiringBacklog;
 use logbus_findings::group::{Cause, Reason};
-use logbus_findings::{Condition, Finding, GroupEvidence, GroupVerdict, Kind};
+use logbus_findings::{Condition, Finding, GroupVerdict, Kind, Next};
 use logbus_lag::{Excuse, Policy, Status};
 use logbus_model::{format, plural};
-use logbus_ops::lag::{self, Measurement, Query, Sample, TopicLag};
+use logbus_ops::lag::TopicLag;
+use logbus_watch::lag::{self, Measurement, Query, Sample};
 
 /// Diagnoses lagging groups, and waits for those that can catch up.
 pub struct ConsumerLag {
@@ -43,28 +44,24 @@ impl Runbook for ConsumerLag {
             return Err(shortfall.clone().into_error().into());
         }
 
-        let evidence = GroupEvidence::fetch(&run.cluster(), &lags, &policy).await;
         let mut awaited = Vec::new();
         let mut short_of_consumers = BTreeSet::new();
-        for rows in lags.by_group() {
-            let group = &rows[0].group;
-            for (row, verdict) in rows.iter().zip(evidence.verdicts_by_topic(group, rows, &policy)) {
-                if self.diagnose(run, row, &verdict) {
-                    awaited.push(row);
-                    short_of_consumers.extend(self.needs_consumers(row, &verdict).then_some(group));
-                }
+        for (row, verdict) in lags.rows.iter().zip(lags.row_verdicts()) {
+            if self.diagnose(run, row, &verdict) {
+                awaited.push(row);
+                short_of_consumers.extend(self.needs_consumers(row, &verdict).then_some(&row.group));
             }
-            run.findings.extend(evidence.verdict(group, rows, &policy).findings);
         }
-        run.findings.extend(evidence.forecasts());
-        evidence.shortfalls.iter().for_each(|shortfall| run.note(shortfall.fact.clone()));
-        for finding in other_problems(&lags, &evidence, &policy) {
+
+        run.findings.extend(findings(&lags).chain(lags.forecasts()));
+        lags.forecast_shortfalls.iter().for_each(|shortfall| run.note(shortfall.fact.clone()));
+        for finding in other_problems(&lags) {
             run.found(finding.to_string());
             suggest(run, &finding.next);
         }
 
         if awaited.is_empty() {
-            return self.conclude(run, &lags, &evidence, &policy, Outcome::Healthy).await;
+            return self.conclude(run, &lags, Outcome::Healthy).await;
         }
         for group in short_of_consumers {
             self.start_consumers(run, group, &policy).await?;
@@ -82,15 +79,16 @@ impl Runbook for ConsumerLag {
         .await?;
         run.end_preview()?;
         let after = self.measure(&run.cluster(), &self.groups, &policy).await?;
-        let evidence = GroupEvidence::fetch(&run.cluster(), &after, &policy).await;
-        self.conclude(run, &after, &evidence, &policy, Outcome::Fixed).await
+        self.conclude(run, &after, Outcome::Fixed).await
     }
 }
 
 impl ConsumerLag {
     async fn measure(&self, cluster: &Cluster, groups: &[String], policy: &Policy) -> Result<Measurement> {
         let groups = (!groups.is_empty()).then_some(groups);
-        let sample = |time| lag::measure(cluster, Query { policy, ..Query::of(groups, Sample::Fixed(time)) });
+        let sample = |time| {
+            lag::measure(cluster, Query { policy, needs_causes: true, ..Query::of(groups, Sample::Fixed(time)) })
+        };
         let now = sample(Duration::ZERO).await?;
         // The advice depends on rates, and a stalled group may have any lag.
         let is_read = |row: &TopicLag| {
@@ -161,8 +159,7 @@ impl ConsumerLag {
         // An earlier hook may have started these consumers too.
         if run.changed {
             let now = self.measure(&run.cluster(), &[group.to_owned()], policy).await?;
-            let evidence = GroupEvidence::fetch(&run.cluster(), &now, policy).await;
-            let mut verdicts = now.rows.iter().zip(evidence.verdicts_by_topic(group, &now.rows, policy));
+            let mut verdicts = now.rows.iter().zip(now.row_verdicts());
             if now.shortfalls.is_empty() && !verdicts.any(|(row, verdict)| self.needs_consumers(row, &verdict)) {
                 run.note(format!("{group} no longer needs more consumers"));
                 return Ok(());
@@ -171,16 +168,9 @@ impl ConsumerLag {
         run.hook(&format!("start consumers of {group}"), hook, &[("GROUP", group)]).await
     }
 
-    async fn conclude(
-        &self,
-        run: &Run<'_>,
-        lags: &Measurement,
-        evidence: &GroupEvidence,
-        policy: &Policy,
-        success: Outcome,
-    ) -> Result<Conclusion> {
+    async fn conclude(&self, run: &Run<'_>, lags: &Measurement, success: Outcome) -> Result<Conclusion> {
         let mut behind = BTreeSet::from_iter(lags.rows.iter().filter(|r| self.is_problem(r)).map(|r| r.group.clone()));
-        behind.extend(other_problems(lags, evidence, policy).iter().map(|finding| finding.id.subject.to_string()));
+        behind.extend(other_problems(lags).iter().map(|finding| finding.id.subject.to_string()));
         if !behind.is_empty() {
             return Ok(Outcome::Unresolved.because(format!("groups that need attention: {}", list(behind))));
         }
@@ -223,16 +213,19 @@ fn remedy(row: &TopicLag, cause: Option<&Cause>) -> Remedy {
     }
 }
 
-/// Returns the problems that a small lag does not rule out: records that are lost or about to be, and a shared group.
-fn other_problems(lags: &Measurement, evidence: &GroupEvidence, policy: &Policy) -> Vec<Finding> {
-    let findings = lags.by_group().flat_map(|rows| evidence.verdict(&rows[0].group, rows, policy).findings);
-    let is_other = |found: &Finding| matches!(found.id.kind, Kind::UnreadDeleted | Kind::GroupSubscriptionsDiffer);
-
-    let imminent = evidence.expiring.iter().filter(|backlog| backlog.forecast.in_ms == 0);
-    findings.filter(is_other).chain(imminent.map(ExpiringBacklog::finding)).collect()
+fn findings(lags: &Measurement) -> impl Iterator<Item = Finding> {
+    lags.by_group().flat_map(|rows| lags.verdict(&rows[0].group).findings)
 }
 
-fn suggest(run: &mut Run<'_>, next: &str) {
+/// Returns the problems that a small lag does not rule out: records that are lost or about to be, and a shared group.
+fn other_problems(lags: &Measurement) -> Vec<Finding> {
+    let is_other = |found: &Finding| matches!(found.id.kind, Kind::UnreadDeleted | Kind::GroupSubscriptionsDiffer);
+
+    let imminent = lags.expiring.iter().filter(|backlog| backlog.forecast.in_ms == 0);
+    findings(lags).filter(is_other).chain(imminent.map(ExpiringBacklog::finding)).collect()
+}
+
+fn suggest(run: &mut Run<'_>, next: &Next) {
     run.next(next_with_connection_options(next, &run.context.command_options));
 }
 

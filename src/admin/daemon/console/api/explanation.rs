@@ -15,11 +15,11 @@ use crate::ApiResult;
 use crate::clusters::{Caller, ClusterContext};
 use logbus_actions::{next_with_connection_options, with_connection_options};
 use logbus_client::shortfall::facts;
-use logbus_findings::explanation::{self, LATER_RECORD, Observed, StuckPartition};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::OpsError;
 use logbus_ops::evidence::Evidence;
 use logbus_transfer::browse::View;
+use logbus_watch::explanation::{self, LATER_RECORD, Observed, StuckPartition};
 
 /// Time for which the group's offsets are watched, as in the command.
 const SAMPLE: Duration = Duration::from_secs(2);
@@ -56,6 +56,7 @@ pub(super) async fn explain_group(
         "rebalances": explanation::rebalance_table(latest).into_parts().1,
         "missing": missing,
         "next": explanation.next.as_ref().map(|next| next_with_connection_options(next, options)),
+        "next_pieces": explanation.next.as_ref().map(|next| super::next::pieces(&state, next)),
         "command": with_connection_options(&SuggestedCommand::new("explain group").arg(&id), options),
     })))
 }

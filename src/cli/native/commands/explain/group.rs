@@ -19,8 +19,9 @@ use logbus_actions::next_with_connection_options;
 use logbus_cli_common::terminal::cell;
 use logbus_client::Cluster;
 use logbus_client::shortfall::Part;
-use logbus_findings::explanation::{self, Explanation, LATER_RECORD, Observed, rebalance_table};
+use logbus_findings::Next;
 use logbus_transfer::browse::View;
+use logbus_watch::explanation::{self, Explanation, LATER_RECORD, Observed, rebalance_table};
 
 /// Show why a group rebalances or does not advance
 ///
@@ -100,9 +101,9 @@ fn page(Document { explanation, next }: &Document<'_>, wide: bool) -> String {
     if let Some(rebalances) = explanation.rebalances.as_ref().filter(|all| wide && !all.is_empty()) {
         text.push_str(&format!("\n{}", rebalance_table(rebalances).render()));
     }
-    // A command stays on one line, so that it can be copied.
+    let has_command = explanation.next.as_ref().is_some_and(Next::has_command);
     match next {
-        Some(command) if command.contains("logbus ") => text.push_str(&format!("next: {}\n", cell(command))),
+        Some(command) if has_command => text.push_str(&format!("next: {}\n", cell(command))),
         Some(advice) => text.push_str(&wrapped("next: ", advice, 6)),
         None => {}
     }

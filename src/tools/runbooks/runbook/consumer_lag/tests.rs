@@ -47,7 +47,7 @@ fn row(group: &str, partitions: &[(i64, Condition)]) -> TopicLag {
 
 #[test]
 fn consumers_are_started_only_if_too_few_are_the_cause() {
-    let cause = |reason| Cause { reason, sentence: None, caution: None, next: String::new(), record: None };
+    let cause = |reason| Cause { reason, sentence: None, caution: None, next: Next::default(), record: None };
     let behind = row("g", &[(5_000, Condition::FallingBehind), (5_000, Condition::FallingBehind)]);
 
     assert_eq!(remedy(&behind, Some(&cause(Some(Reason::TooFewConsumers)))), Remedy::Start);

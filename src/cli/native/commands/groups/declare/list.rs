@@ -15,7 +15,8 @@ use logbus_client::{Cluster, DECLARATIONS_TOPIC, ErrorKind, glob_matches};
 use logbus_lag::{Declaration, DeclaredRole, Origin, Policy, Role, Supervision};
 use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
-use logbus_ops::lag::{self, Measurement, Query, Sample, TopicLag};
+use logbus_ops::lag::TopicLag;
+use logbus_watch::lag::{self, Depth, Measurement, Query, Sample};
 
 /// A group, or a declaration that matches none.
 #[derive(Serialize)]
@@ -38,7 +39,7 @@ fn report(connect: &ConnectionArgs, reporter: &mut Reporter) -> Result<(), CliEr
     let operation = |cluster: Cluster| async move {
         let loaded = config.load(&cluster).await;
         let query =
-            Query { policy: &loaded.policy, needs_roles: true, ..Query::of(None, Sample::Fixed(Duration::ZERO)) };
+            Query { policy: &loaded.policy, depth: Depth::Roles, ..Query::of(None, Sample::Fixed(Duration::ZERO)) };
         let measured = lag::measure(&cluster, query).await?;
 
         let view = cluster.visibility().await?;

@@ -4,18 +4,20 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::declarations::{LoadedPolicy, PolicyConfig};
-use crate::group::Reason;
-use crate::{Condition, Finding, GroupEvidence, GroupVerdict, Kind};
+use super::lag::{self, Measurement, Query, Sample};
 use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
 use logbus_client::{Cluster, StartAt};
+use logbus_findings::declarations::{LoadedPolicy, PolicyConfig};
+use logbus_findings::group::Reason;
+use logbus_findings::group::details::BlockingRecord;
+use logbus_findings::{Condition, Finding, GroupVerdict, Kind, Next};
 use logbus_lag::Status;
 use logbus_model::{TimestampMs, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::{self, DescribedGroup};
 use logbus_ops::lag::diagnosis::{self, Observation};
 use logbus_ops::lag::rebalances::Rebalance;
-use logbus_ops::lag::{self, Measurement, Query, Sample, TopicLag};
+use logbus_ops::lag::{TopicLag, timeline};
 use logbus_records::Encoding;
 use logbus_text::{display, table::Table};
 use logbus_transfer::browse::{self, Field, Limits, Position, Start, View};
@@ -46,7 +48,7 @@ pub struct Explanation {
     pub stuck_partitions: Vec<StuckPartition>,
     /// The preview that ends the main problem, or else advice.
     #[serde(skip)]
-    pub next: Option<String>,
+    pub next: Option<Next>,
 }
 
 /// A partition that does not advance, with its first unprocessed record.
@@ -106,22 +108,21 @@ pub async fn observe(
     let (described, LoadedPolicy { policy, error }) = tokio::join!(describe(cluster, &names), config.load(cluster));
     described?;
 
-    let policy = &policy;
-    let measured = lag::measure(cluster, Query { policy, ..Query::of(Some(&names), Sample::Fixed(sample)) }).await?;
-    let (deliveries, evidence) =
-        tokio::join!(measured.deliveries(cluster), Box::pin(GroupEvidence::fetch(cluster, &measured, policy)));
-    let verdict = evidence.verdict(name, &measured.rows, policy);
-    let forecasts = evidence.forecasts();
+    let query = Query { policy: &policy, needs_causes: true, ..Query::of(Some(&names), Sample::Fixed(sample)) };
+    let measured = lag::measure(cluster, query).await?;
+
+    let verdict = measured.verdict(name);
+    let forecasts = measured.forecasts();
     let remarks = Vec::from_iter(measured.rows.iter().filter_map(diagnosis::remark));
-    let Measurement { rows: lags, mut shortfalls, .. } = measured;
+    let Measurement { rows: lags, mut shortfalls, deliveries, .. } = measured;
     shortfalls.extend(error.map(|error| error.into_shortfall(Part::Groups).about("declarations").or_hint(HEALTH_HINT)));
 
     let topics: Vec<String> = lags.iter().map(|row| row.topic.clone()).collect();
-    let timeline = lag::timeline(cluster, name, &topics).await;
+    let timeline = timeline(cluster, name, &topics).await;
     let group = describe(cluster, &names).await?;
 
     let mut stuck_partitions = Vec::new();
-    if let Some((topic, partition, offset)) = verdict.cause.as_ref().and_then(|cause| cause.record.as_ref()) {
+    if let Some(BlockingRecord { topic, partition, offset, .. }) = verdict.record() {
         match read_record(cluster, topic, *partition, *offset, view, has_schemas).await {
             Ok(stuck) => stuck_partitions.extend(stuck),
             Err(error) => {
@@ -168,7 +169,7 @@ fn causes(verdict: &GroupVerdict, forecasts: &[Finding]) -> Vec<Observation> {
     all
 }
 
-fn next_step(verdict: &GroupVerdict, forecasts: &[Finding]) -> Option<String> {
+fn next_step(verdict: &GroupVerdict, forecasts: &[Finding]) -> Option<Next> {
     // A group that need not run has no finding for its rebalance loop.
     let has_problem = verdict.status >= Status::Warn || verdict.condition == Condition::Rebalancing;
     let is_guess = verdict.findings.iter().any(Finding::is_guess) && verdict.condition != Condition::Rebalancing;

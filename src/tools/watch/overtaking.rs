@@ -1,8 +1,9 @@
-//! Recognizes, in a single run, a slow consumer that a short retention keeps overtaking.
+//! Recognizes a slow consumer that a short retention keeps overtaking.
 //!
 //! Such a group can look healthy: deletion keeps its backlog young, and each time `auto.offset.reset` moves it forward, it
-//! seems to be fast. A poller sees the loss itself.
+//! seems to be fast.
 
+use super::samples::GroupOffset;
 use logbus_forecast::RetentionPolicy;
 use logbus_forecast::retention::{Limit, RetentionForecast};
 use logbus_lag::{AgeSource, Assessment, Condition};
@@ -22,12 +23,26 @@ pub(crate) struct Position<'a> {
     pub(crate) bytes: Option<i64>,
 }
 
+impl<'a> Position<'a> {
+    pub(crate) fn of(offset: &GroupOffset, verdict: &'a Assessment, bytes: Option<i64>) -> Option<Position<'a>> {
+        Some(Position { verdict, lag: offset.lag?.try_into().ok()?, start: offset.start?, end: offset.end?, bytes })
+    }
+}
+
 /// The evidence that retention overtakes a group.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Overtaken {
     pub(crate) forecast: RetentionForecast,
     /// The records that a recent commit has jumped over.
     pub(crate) skipped: Option<i64>,
+}
+
+/// Returns whether the offsets alone leave it possible. It is cheaper than [`is_possible`], which needs a verdict.
+pub(crate) fn is_conceivable(offset: &GroupOffset, policy: &RetentionPolicy) -> bool {
+    let (Some(start @ 1..), Some(end), Some(lag)) = (offset.start, offset.end, offset.lag) else { return false };
+    let has_jumped = offset.waiting.as_ref().and_then(|waiting| waiting.activity?.jump).is_some();
+    let may_be_short = policy.bytes().is_some() || policy.ms().is_some_and(|ms| ms <= MAX_RETENTION_MS);
+    may_be_short && (has_jumped || lag > 0 && lag >= (end - start).unsigned_abs() / 4)
 }
 
 /// Returns whether the topic's configs are worth fetching: a running group is far from the end of a log that has lost
