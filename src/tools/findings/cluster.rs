@@ -1,26 +1,32 @@
-//! Findings about the controller, brokers, disks and partitions. Each unhealthy partition is counted as an effect of
-//! its cause, so that one dead broker is one finding.
+//! The state of brokers and partitions, and what the rules about them share. Each unhealthy partition is counted as an
+//! effect of its cause, so that one dead broker is one finding.
 
-mod brokers;
+mod causes;
 pub(crate) mod demotion;
-mod partitions;
+#[cfg(test)]
+pub(crate) mod fixtures;
+pub(crate) mod outage;
 pub mod replication;
 mod storage;
+pub(crate) mod unclean;
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::brokers::DownBroker;
+pub(crate) use self::causes::Causes;
+pub use self::outage::{DownBroker, OfflinePartition};
 pub use self::replication::Replication;
 pub use self::storage::Storage;
-pub(crate) use self::storage::full_disks;
-use crate::snapshot::NodeFacts;
-use crate::{Finding, Impact, Kind, Severity, Subject};
+use crate::{Impact, Since, Snapshot};
 use logbus_client::At;
 use logbus_model::format::grouped;
-use logbus_model::{CollectRows as _, plural};
+use logbus_model::plural;
+use logbus_ops::health::Inspection;
 use logbus_ops::health::addresses::BrokenAddress;
+
+const DAY_MS: i64 = 24 * 3600 * 1000;
 
 /// A partition that is offline, under min ISR or under-replicated.
 #[derive(Clone, Debug, Default)]
@@ -46,6 +52,10 @@ impl UnhealthyPartition {
         impact.offline += usize::from(self.is_offline);
         impact.under_min_isr += usize::from(self.is_under_min_isr && !self.is_offline);
     }
+
+    pub(crate) const fn is_under_replicated(&self) -> bool {
+        !self.out.is_empty()
+    }
 }
 
 /// What a survey has found out about the brokers and replicas that looked wrong. The rules also work without it.
@@ -56,95 +66,41 @@ pub struct Investigation {
     pub addresses: Vec<BrokenAddress>,
     /// The progress and the throttles of lagging replicas.
     pub replication: logbus_ops::health::replication::Replication,
-    /// The preview of an unclean election, if nothing else can bring some partitions back.
-    pub unclean_election: Option<String>,
+    /// The offline partitions that no broker can restore by returning, sorted.
+    pub without_clean_leader: Vec<At>,
 }
 
 impl Investigation {
-    fn address_of(&self, broker: i32) -> Option<&BrokenAddress> {
+    pub(crate) fn of(inspection: &Inspection) -> Investigation {
+        Investigation {
+            addresses: inspection.broken_addresses.clone(),
+            replication: inspection.replication.clone(),
+            without_clean_leader: unclean::candidates(inspection),
+        }
+    }
+
+    pub(crate) fn address_of(&self, broker: i32) -> Option<&BrokenAddress> {
         self.addresses.iter().find(|broken| broken.broker == broker)
     }
+}
 
-    fn has_wrong_address(&self, broker: i32) -> bool {
-        self.address_of(broker).is_some_and(BrokenAddress::is_wrong)
+impl Snapshot {
+    /// Returns that of the last survey, which is empty before the first.
+    pub(crate) fn investigation(&self) -> &Investigation {
+        static NONE: LazyLock<Investigation> = LazyLock::new(Investigation::default);
+        self.survey.as_ref().map_or(&NONE, |survey| &survey.investigation)
     }
 }
 
-/// Returns the finding for a cluster whose last known state is being shown.
-pub(crate) fn unreachable(since: &str) -> Finding {
-    let cause = format!("cluster unreachable {since}");
-    let finding = Finding::new(Kind::ClusterUnreachable, Subject::Cluster, Severity::Fail, cause, "logbus doctor");
-    Finding { effects: vec!["showing the last known state".to_owned()], ..finding }
+pub(crate) fn effects(impact: Impact, replica_state: &str) -> Vec<String> {
+    effects_naming(impact, replica_state, "offline")
 }
 
-/// Returns the finding for a cluster without an active controller.
-pub fn no_controller(outage: &crate::snapshot::NoController) -> Finding {
-    let mut effects = vec!["the brokers' partition metadata may be stale".to_owned()];
-    let mut next = "logbus runbook lost-controller";
-    if outage.lacks_zookeeper {
-        effects.insert(0, outage.why.clone());
-        next = "start a majority of the ZooKeeper servers, or restore the brokers' connection to them";
-    }
-
-    let cause = with_since("no active controller", outage.since.as_deref());
-    Finding { effects, ..Finding::new(Kind::NoController, Subject::Cluster, Severity::Fail, cause, next) }
-}
-
-/// Returns one finding for each cause of unhealthy brokers and partitions. `disk_limit` is in percent.
-pub(crate) fn findings(nodes: &NodeFacts, investigation: &Investigation, disk_limit: f64) -> Vec<Finding> {
-    let stopped = nodes.down.iter().filter(|broker| !broker.is_live()).map(|broker| broker.cause.broker);
-    let with_offline_dirs = nodes.storage.iter().filter(|each| each.offline_dirs > 0).map(|each| each.broker);
-    let failed = stopped.chain(with_offline_dirs).to_set();
-    let without_space =
-        nodes.storage.iter().filter(|each| each.stops_replicas(disk_limit)).map(|each| each.broker).to_set();
-
-    let mut impacts: BTreeMap<i32, Impact> = BTreeMap::new();
-    let mut lagging = Vec::new();
-    let mut unexplained = Vec::new();
-    for partition in &nodes.partitions {
-        let explains = |id: &i32| failed.contains(id) || !partition.is_offline && without_space.contains(id);
-        let (explained, running): (Vec<i32>, Vec<i32>) = partition.out.iter().copied().partition(explains);
-        for id in &explained {
-            partition.add_to(impacts.entry(*id).or_default(), 1);
-        }
-
-        // A replica without a leader has nothing to fetch, so it is not lagging.
-        if !running.is_empty() && !partition.is_offline {
-            lagging.push(UnhealthyPartition { out: running, ..partition.clone() });
-        } else if explained.is_empty() {
-            unexplained.push(partition);
-        }
-    }
-
-    let mut take = |broker: i32| impacts.remove(&broker).unwrap_or_default();
-    let mut found = Vec::new();
-    for broker in &nodes.down {
-        let id = broker.cause.broker;
-        if !broker.is_live() {
-            let finding = brokers::down(broker, take(id), &nodes.partitions);
-            found.push(demotion::explain_withdrawal(finding, investigation.replication.demotion(id)));
-        } else if !investigation.has_wrong_address(id) {
-            let is_in_sync = nodes.partitions.iter().all(|partition| !partition.out.contains(&id));
-            found.push(brokers::unreachable_but_live(broker, is_in_sync, investigation.address_of(id)));
-        }
-    }
-    for each in &nodes.storage {
-        if each.offline_dirs > 0 {
-            found.push(each.offline_dirs_finding(take(each.broker)));
-        }
-        found.extend(each.full_disk_finding(disk_limit, take(each.broker)));
-    }
-
-    found.extend(partitions::offline(&unexplained, investigation));
-    found.extend(partitions::under_min_isr(&unexplained));
-    found.extend(replication::evaluate(&lagging, investigation));
-    found
-}
-
-fn effects(impact: Impact, replica_state: &str) -> Vec<String> {
+/// Does the same, with other words for the offline partitions.
+pub(crate) fn effects_naming(impact: Impact, replica_state: &str, offline: &str) -> Vec<String> {
     let counts = [
         (impact.replicas, "replica", replica_state),
-        (impact.offline, "partition", "offline"),
+        (impact.offline, "partition", offline),
         (impact.under_min_isr, "partition", "under min ISR"),
         (impact.groups, "group", "stalled"),
     ];
@@ -155,9 +111,46 @@ pub(crate) fn count(n: usize, noun: &str) -> String {
     plural(grouped(n as u64), noun)
 }
 
-fn with_since(text: &str, since: Option<&str>) -> String {
-    since.map_or_else(|| text.to_owned(), |since| format!("{text} {since}"))
+/// Formats brokers as `broker 3` or `brokers 1, 2`.
+pub(crate) fn named_brokers(ids: &BTreeSet<i32>) -> String {
+    let noun = if ids.len() == 1 { "broker" } else { "brokers" };
+    format!("{noun} {}", crate::reading::abbreviated_list(ids))
+}
+
+/// Appends a phrase such as `since 12:22:14Z`. It has the date too after a day.
+pub(crate) fn with_since(text: &str, since: Option<Since>, now_ms: i64) -> String {
+    let Some(Since { ms, or_earlier }) = since else { return text.to_owned() };
+
+    let full = utc_seconds(ms);
+    let time = match full.split_once('T') {
+        Some((_, clock)) if now_ms.saturating_sub(ms) < DAY_MS => clock,
+        _ => &full,
+    };
+    format!("{text} since {}{time}", if or_earlier { "before " } else { "" })
+}
+
+/// Formats a time in UTC, to the second.
+pub(crate) fn utc_seconds(ms: i64) -> String {
+    let text = logbus_text::times::rfc3339(ms);
+    text.split_once('.').map_or_else(|| text.clone(), |(seconds, _)| format!("{seconds}Z"))
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_has_a_date_after_a_day() {
+        let text = |or_earlier, age_ms| with_since("down", Some(Since { ms: 61_000, or_earlier }), 61_000 + age_ms);
+        assert_eq!(text(false, 0), "down since 00:01:01Z");
+        assert_eq!(text(false, DAY_MS), "down since 1970-01-01T00:01:01Z");
+        assert_eq!(text(true, 0), "down since before 00:01:01Z");
+    }
+
+    #[test]
+    fn recorded_investigations_of_both_formats_are_read() {
+        let read = |json| serde_json::from_str::<Investigation>(json).unwrap().without_clean_leader;
+        assert_eq!(read(r#"{"unclean_election": "logbus partitions elect t:0 --unclean --dry-run"}"#), []);
+        assert_eq!(read(r#"{"without_clean_leader": [["t", 0]]}"#), [("t".to_owned(), 0)]);
+    }
+}

@@ -7,7 +7,8 @@ use logbus_connect::{ConnectorRef, State};
 
 /// Returns the finding for a connector that is not doing its work.
 pub fn finding(connector: ConnectorRef<'_>) -> Option<Finding> {
-    let health::Problem { level, text, next, .. } = health::problem(connector)?;
+    let health::Problem { level, text, .. } = health::problem(connector)?;
+    let next = health::command("connect describe", connector.connect_cluster).arg(&connector.name);
     let kind = if connector.has_failed() { Kind::ConnectorFailed } else { Kind::ConnectorNotRunning };
     let failed_tasks = connector.tasks_in(State::Failed).map(|task| task.id).collect();
     let evidence = Evidence::Connector { tasks: connector.tasks.len(), failed_tasks };

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::findings::MissingData;
 use super::format;
 use super::poller::now_ms;
 use super::samples::Since;
@@ -98,12 +97,6 @@ impl ClusterSnapshot {
     /// Returns the last known state of Connect, or `None` if the cluster is not configured with one.
     pub const fn connectors(&self) -> Option<&ConnectState> {
         self.history.connect.as_ref()
-    }
-
-    /// Returns the reason why the state of the connectors is not current, if it is not.
-    pub(crate) fn connectors_missing(&self) -> Option<String> {
-        let outages: Vec<String> = self.connect_outages().iter().map(Outage::text).collect();
-        (!outages.is_empty()).then(|| outages.join("; "))
     }
 
     /// Returns the Connect clusters whose connectors are not current.
@@ -241,10 +234,6 @@ fn is_current(connector: &ConnectorRef<'_>, outages: &[Outage]) -> bool {
     outages.iter().all(|outage| outage.connect_cluster.as_deref() != connector.connect_cluster)
 }
 
-pub(super) fn missing_data(snapshot: &ClusterSnapshot) -> Vec<MissingData> {
-    snapshot.connect_outages().iter().map(|outage| MissingData { text: outage.text(), next: outage.next() }).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use logbus_connect::Task;
@@ -253,6 +242,7 @@ mod tests {
     use crate::document::Level as DocumentLevel;
     use crate::findings;
     use crate::parts::{Brokers, Groups, Part, PartData, Poll, Sizes};
+    use logbus_findings::CheckId;
     use logbus_ops::health::Level;
 
     fn sink(task: State) -> ConnectorsResult {
@@ -287,10 +277,7 @@ mod tests {
         assert_eq!(events(outage()), ["down"]);
         let snapshot = after(outage());
         assert_eq!(findings::of_cluster(&snapshot)[0].effects, ["last known state"]);
-        assert_eq!(
-            findings::missing_data(&snapshot),
-            [MissingData { text: "down".into(), next: "logbus connect list".into() }]
-        );
+        assert!(snapshot.evaluate().unknown.iter().any(|unknown| unknown.text == "down"));
     }
 
     #[test]
@@ -299,7 +286,7 @@ mod tests {
         ["cdc", "etl"].into_iter().for_each(|name| snapshot.expect_connect_cluster(Some(name)));
         let mut poll = |cluster: &str, result: ConnectorsResult| {
             snapshot.take_connectors(Some(cluster), result, 1);
-            crate::inventory::survey::connectors_check(&snapshot).unwrap().level
+            snapshot.evaluate().check(CheckId::Connectors).unwrap().level
         };
         assert_eq!(poll("etl", sink(State::Running)), Level::Unknown);
         assert_eq!(poll("cdc", sink(State::Running)), Level::Ok);
@@ -336,6 +323,6 @@ mod tests {
         snapshot.take_connectors(None, sink(State::Running), 1);
         assert_eq!(level(&snapshot), "ok");
         snapshot.now = 60_000;
-        assert_eq!(crate::inventory::survey::connectors_check(&snapshot).unwrap().level, Level::Unknown);
+        assert_eq!(snapshot.evaluate().check(CheckId::Connectors).unwrap().level, Level::Unknown);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use super::events::is_other_topic;
 use super::merge::find_topic;
 use super::samples::{PartitionSample, TopicSample};
-use logbus_findings::rewinds::Rewind;
+use logbus_findings::Rewind;
 use logbus_model::Uuid;
 
 /// How long an offset must stay lower. A new leader's high watermark lags until its followers have fetched.

@@ -14,12 +14,13 @@ use logbus_cli_common::terminal::cell;
 use logbus_client::shortfall::Shortfall;
 use logbus_client::{Cluster, Visibility};
 use logbus_findings::cluster::{Investigation, UnhealthyPartition, replication};
-use logbus_findings::{Evidence, Finding, Kind, Subject, fetch_notices};
+use logbus_findings::{Evidence, Finding, Kind, Subject};
 use logbus_model::{SortRows as _, TimestampMs, plural};
 use logbus_ops::OpsError;
 use logbus_ops::health::replication::{LaggingReplica, inspect as inspect_replication};
 use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
 use logbus_ops::reassign::requests::moving;
+use logbus_watch::notices;
 
 /// Timeout for the requests behind a note. The replicas matter more, so a broker that hangs must not delay them.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -103,7 +104,7 @@ impl Args {
             note!("hint: -o wide lists every replica");
         }
 
-        let steps: BTreeSet<&str> = inspection.findings.iter().map(|finding| finding.next.as_str()).collect();
+        let steps: BTreeSet<String> = inspection.findings.iter().map(|finding| finding.next.to_string()).collect();
         for step in steps {
             note!("next: {step}");
         }
@@ -180,7 +181,7 @@ async fn explain_unreadable_segments(cluster: &Cluster, replicas: &[OutOfSync]) 
     let leaders = Vec::from_iter(leaders);
 
     let limit = cluster.extend_for_latency(NOTE_TIMEOUT);
-    let notices = tokio::time::timeout(limit, fetch_notices(cluster, &leaders, BTreeSet::new())).await.ok()?;
+    let notices = tokio::time::timeout(limit, notices::fetch(cluster, &leaders, BTreeSet::new())).await.ok()?;
 
     let notice = notices
         .of_kind(Kind::RemoteSegmentUnreadable.name())

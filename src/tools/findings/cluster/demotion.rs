@@ -1,6 +1,5 @@
 //! The words for a demoted broker, whether or not it has left an ISR.
 
-use crate::Finding;
 use logbus_model::format;
 use logbus_ops::load::{Demotion, DemotionCause};
 
@@ -29,15 +28,4 @@ pub(crate) fn next(demotion: &Demotion) -> String {
         DemotionCause::SlowDisk | DemotionCause::HungDisk => "the disk",
     };
     format!("check {suspect} of broker {}; it returns by itself once it has kept up for a while", demotion.broker)
-}
-
-/// Names the disk in the finding of an unreachable broker, which closes its connections while that disk is stalled.
-pub(super) fn explain_withdrawal(finding: Finding, demotion: Option<&Demotion>) -> Finding {
-    match demotion.filter(|demotion| demotion.cause != DemotionCause::Unresponsive) {
-        Some(demotion) => {
-            let cause = format!("{}; it accepts no connections", cause(demotion));
-            Finding { cause, next: next(demotion), ..finding }
-        }
-        None => finding,
-    }
 }

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::{Investigation, UnhealthyPartition, demotion, effects};
-use crate::reading::abbreviated_list;
-use crate::{Evidence, Finding, Impact, Kind, Severity, Subject};
+use super::{Investigation, UnhealthyPartition, demotion, effects, named_brokers};
+use crate::{Evidence, Finding, Fix, Impact, Kind, Next, Severity, Subject};
 use logbus_model::{CollectRows as _, SuggestedCommand, format};
+use logbus_ops::health::addresses::BrokenAddress;
 use logbus_ops::health::replication::{Listener, STALL_TIME, Throttle};
 
 /// Below this rate in bytes per second, the pause after one full fetch response can look like a stall.
@@ -143,7 +143,7 @@ impl Attributed {
         self.followers.extend(followers);
     }
 
-    fn finding(&self, kind: Kind, broker: i32, reason: Reason, cause: String, next: String) -> Finding {
+    fn finding(&self, kind: Kind, broker: i32, reason: Reason, cause: String, next: Next) -> Finding {
         let mut effects = effects(self.impact, "out of sync");
         if reason == Reason::NotFetching {
             effects.push(format!("no end offset advanced in {}", format::duration(STALL_TIME)));
@@ -162,7 +162,7 @@ impl Attributed {
 fn blocked_leader(leader: i32, attributed: &Attributed, investigation: &Investigation) -> Finding {
     let reasons = attributed.followers.iter().map(|follower| reason_of(leader, *follower, investigation));
     let reason = reasons.min().unwrap_or(Reason::Unknown);
-    let followers = named(&attributed.followers);
+    let followers = named_brokers(&attributed.followers);
     let listener = investigation.replication.listener(leader);
 
     let cause = match reason {
@@ -170,12 +170,17 @@ fn blocked_leader(leader: i32, attributed: &Attributed, investigation: &Investig
         _ => format!("broker {leader} has lost its followers, {followers}"),
     };
     let next = repair_leader(leader, investigation).unwrap_or_else(|| {
-        let check = SuggestedCommand::new("brokers can-restart").arg(leader);
-        format!(
-            "repair the replication listener of broker {leader}, or the network to it; `logbus doctor --node \
-             server.properties` on a follower shows the error; or stop broker {leader} if `{check}` agrees, so that \
-             its followers take over"
-        )
+        let repair = Next::from(format!("repair the replication listener of broker {leader}, or the network to it; "))
+            .then(doctor())
+            .then(" on a follower shows the error");
+        // Followers that have just restarted look the same until their progress is measured.
+        if reason != Reason::NotFetching {
+            return repair;
+        }
+        repair
+            .then(format!("; or stop broker {leader} if "))
+            .then(SuggestedCommand::new("brokers can-restart").arg(leader))
+            .then(" agrees, so that its followers take over")
     });
     attributed.finding(Kind::ReplicationBlocked, leader, reason, cause, next)
 }
@@ -183,7 +188,13 @@ fn blocked_leader(leader: i32, attributed: &Attributed, investigation: &Investig
 fn lagging_follower(follower: i32, attributed: &Attributed, investigation: &Investigation) -> Finding {
     if let Some(demoted) = investigation.replication.demotion(follower) {
         let cause = demotion::cause(demoted);
-        return attributed.finding(Kind::ReplicasLagging, follower, Reason::Demoted, cause, demotion::next(demoted));
+        return attributed.finding(
+            Kind::ReplicasLagging,
+            follower,
+            Reason::Demoted,
+            cause,
+            demotion::next(demoted).into(),
+        );
     }
 
     let reason_at = |leader: &i32| reason_of(*leader, follower, investigation);
@@ -200,56 +211,51 @@ fn lagging_follower(follower: i32, attributed: &Attributed, investigation: &Inve
 }
 
 /// Returns the cause and the next step, as the two functions below do.
-fn not_fetching(follower: i32, leaders: &BTreeSet<i32>, investigation: &Investigation) -> (String, String) {
+fn not_fetching(follower: i32, leaders: &BTreeSet<i32>, investigation: &Investigation) -> (String, Next) {
     let listeners = Vec::from_iter(leaders.iter().filter_map(|leader| investigation.replication.listener(*leader)));
     let expired = listeners.iter().copied().find(|listener| listener.expired_certificate.is_some());
     let shown = expired.or_else(|| listeners.first().copied().filter(|_| leaders.len() == 1));
 
-    let cause = format!("broker {follower} is not fetching from {}{}", named(leaders), at(shown));
+    let cause = format!("broker {follower} is not fetching from {}{}", named_brokers(leaders), at(shown));
     let next = leaders.iter().find_map(|leader| repair_leader(*leader, investigation)).unwrap_or_else(|| {
-        format!(
-            "restore the connection from broker {follower} to {}; `logbus doctor --node server.properties` on broker \
-             {follower} shows the error; if that passes, the log of broker {follower} says why it has stopped",
-            named(leaders)
-        )
+        Next::from(format!("restore the connection from broker {follower} to {}; ", named_brokers(leaders)))
+            .then(doctor())
+            .then(format!(" on broker {follower} shows the error; "))
+            .then(format!("if that passes, the log of broker {follower} says why it has stopped"))
     });
     (cause, next)
 }
 
-fn throttled(follower: i32, throttle: &Throttle, is_reassigning: bool) -> (String, String) {
-    let Throttle { rate, broker, topic, is_static } = throttle;
+fn throttled(follower: i32, throttle: &Throttle, is_reassigning: bool) -> (String, Next) {
+    let Throttle { rate, broker, topic } = throttle;
     let cause = format!(
         "broker {follower} is lagging, and the replication of {topic} is throttled to {} on broker {broker}",
         format::byte_rate(*rate as f64)
     );
 
-    let next = if *is_static {
-        format!("remove the replication throttle from the config file of broker {broker}, and restart it")
-    } else if is_reassigning {
-        let higher = rate.saturating_mul(RATE_FACTOR).max(MIN_STEADY_RATE);
-        SuggestedCommand::new("partitions reassign throttle").option("--rate", higher).flag("--dry-run").into()
+    let next = if is_reassigning {
+        Fix::SetThrottle { rate: rate.saturating_mul(RATE_FACTOR).max(MIN_STEADY_RATE) }.into()
     } else {
-        SuggestedCommand::new("brokers throttle").flag("--clear --dry-run").into()
+        Fix::ClearThrottles { topics: Vec::new() }.into()
     };
     (cause, next)
 }
 
-fn lagging(follower: i32, leaders: &BTreeSet<i32>, reason: Reason) -> (String, String) {
+fn lagging(follower: i32, leaders: &BTreeSet<i32>, reason: Reason) -> (String, Next) {
     let state = if reason == Reason::Fetching { "fetching" } else { "reachable" };
-    let behind = if leaders.is_empty() { String::new() } else { format!(" behind {}", named(leaders)) };
+    let behind = if leaders.is_empty() { String::new() } else { format!(" behind {}", named_brokers(leaders)) };
 
     let cause = format!("broker {follower} is {state} but lagging{behind}");
-    let next = format!(
-        "wait for broker {follower} to catch up; if its lag in `logbus isr` grows, check its disk and network, or raise \
-         num.replica.fetchers"
-    );
+    let next = Next::from(format!("wait for broker {follower} to catch up; if its lag in "))
+        .then(SuggestedCommand::new("isr"))
+        .then(" grows, check its disk and network, or raise num.replica.fetchers");
     (cause, next)
 }
 
 /// Returns what to change on a leader that is known to keep its followers from connecting.
-fn repair_leader(leader: i32, investigation: &Investigation) -> Option<String> {
-    if investigation.has_wrong_address(leader) {
-        return Some(format!("correct advertised.listeners of broker {leader}, and restart it"));
+fn repair_leader(leader: i32, investigation: &Investigation) -> Option<Next> {
+    if investigation.address_of(leader).is_some_and(BrokenAddress::is_wrong) {
+        return Some(format!("correct advertised.listeners of broker {leader}, and restart it").into());
     }
 
     // Brokers often share a certificate, so one step names all of them.
@@ -257,7 +263,11 @@ fn repair_leader(leader: i32, investigation: &Investigation) -> Option<String> {
     let expired = expired.map(|listener| listener.broker).to_set();
     expired
         .contains(&leader)
-        .then(|| format!("renew the certificate of the replication listener on {}", named(&expired)))
+        .then(|| format!("renew the certificate of the replication listener on {}", named_brokers(&expired)).into())
+}
+
+fn doctor() -> SuggestedCommand {
+    SuggestedCommand::new("doctor").option("--node", "server.properties")
 }
 
 fn at(listener: Option<&Listener>) -> String {
@@ -266,11 +276,6 @@ fn at(listener: Option<&Listener>) -> String {
         Some(Listener { endpoint, .. }) => format!(" at {endpoint}"),
         None => String::new(),
     }
-}
-
-fn named(brokers: &BTreeSet<i32>) -> String {
-    let noun = if brokers.len() == 1 { "broker" } else { "brokers" };
-    format!("{noun} {}", abbreviated_list(brokers))
 }
 
 #[cfg(test)]

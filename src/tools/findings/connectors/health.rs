@@ -2,14 +2,13 @@
 
 use serde::Serialize;
 
-use crate::CheckId;
-use crate::reading::Reading;
-use logbus_connect::{ConnectClient, ConnectError, ConnectorRef, State};
+use crate::{Finding, Kind, Severity, Subject};
+use logbus_connect::{ConnectorRef, State};
 use logbus_model::{SortRows as _, SuggestedCommand};
-use logbus_ops::health::{Level, Unit};
+use logbus_ops::health::Level;
 
 /// Maximum number of connectors or tasks to name. The rest are counted.
-const MAX_NAMED: usize = 3;
+pub(crate) const MAX_NAMED: usize = 3;
 
 /// A connector that is not doing its work, although no user paused or stopped it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -67,11 +66,6 @@ pub struct Outage {
 }
 
 impl Outage {
-    /// Creates the outage that a failed request shows.
-    pub(crate) fn of(client: &ConnectClient, error: &ConnectError) -> Outage {
-        Outage { connect_cluster: client.cluster().map(str::to_owned), why: error.to_string() }
-    }
-
     /// Returns the reason, with the name of the cluster.
     pub fn text(&self) -> String {
         let about = self.connect_cluster.as_ref().map(|name| format!("Connect cluster {name}: "));
@@ -79,8 +73,17 @@ impl Outage {
     }
 
     /// Returns the command that shows the state of the cluster's connectors.
-    pub fn next(&self) -> String {
-        command("connect list", self.connect_cluster.as_deref()).into()
+    pub fn next(&self) -> SuggestedCommand {
+        command("connect list", self.connect_cluster.as_deref())
+    }
+
+    /// Returns the finding that an alert reports. Everywhere else, the connectors are only unknown.
+    pub fn finding(&self) -> Finding {
+        Finding::new(Kind::ConnectUnreachable, self.subject(), Severity::Fail, self.text(), self.next())
+    }
+
+    pub(crate) fn subject(&self) -> Subject {
+        self.connect_cluster.clone().map_or(Subject::Cluster, Subject::ConnectCluster)
     }
 }
 
@@ -104,35 +107,10 @@ fn subject(connector: ConnectorRef<'_>, state: State) -> Option<(String, &'stati
     })
 }
 
-/// Counts the failed connectors of the clusters that responded. If another did not, a count of zero is no result.
-pub(crate) fn reading<'a>(connectors: impl IntoIterator<Item = ConnectorRef<'a>>, outages: &[Outage]) -> Reading {
-    let problems = problems(connectors);
-    let failed = problems.iter().filter(|problem| problem.level == Level::Fail).count();
-    let mut named: Vec<String> = problems.iter().take(MAX_NAMED).map(|problem| problem.text.clone()).collect();
-    if problems.len() > MAX_NAMED {
-        named.push(format!("and {} more", problems.len() - MAX_NAMED));
-    }
-    named.extend(outages.iter().map(Outage::text));
-
-    let detail = named.join("; ");
-    match outages.first() {
-        Some(outage) if failed == 0 => {
-            Reading::unanswered(CheckId::Connectors, 0.0, Unit::Count, detail).with_next(outage.next())
-        }
-        _ => Reading::count(CheckId::Connectors, failed, 0, detail),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::snapshot::ConnectFacts;
-    use crate::{Check, checks};
     use logbus_connect::{Connector, Task};
-
-    fn check<'a>(connectors: impl IntoIterator<Item = ConnectorRef<'a>>, outages: &[Outage]) -> Check {
-        checks::of_connectors(&ConnectFacts::new(connectors, outages.to_vec()))
-    }
 
     fn connector(state: State, tasks: &[State]) -> Connector {
         let tasks = (0..).zip(tasks).map(|(id, state)| Task { id, state: *state, ..Task::default() }).collect();
@@ -148,29 +126,5 @@ mod tests {
         assert_eq!(text(Running, &[Failed; 2]), "tasks 0, 1 of connector a b failed: Boom");
         assert_eq!(text(Running, &[Failed; 9]), "9 tasks of connector a b failed: Boom");
         assert_eq!(text(Running, &[Unassigned]), "task 0 of connector a b is not assigned to a worker");
-    }
-
-    #[test]
-    fn the_check_is_ok_only_with_a_response_and_no_problem() {
-        let level = |state| check([connector(State::Running, &[state]).in_cluster(None)], &[]).level;
-        assert_eq!(
-            [State::Running, State::Paused, State::Unassigned, State::Unknown, State::Failed].map(level),
-            [Level::Ok, Level::Ok, Level::Warn, Level::Warn, Level::Fail]
-        );
-        let failed = connector(State::Failed, &[]);
-        assert_eq!(check([failed.in_cluster(None)], &[]).next.unwrap(), "logbus connect describe 'a b'");
-        assert_eq!(check([], &[Outage { connect_cluster: None, why: "refused".into() }]).level, Level::Unknown);
-    }
-
-    #[test]
-    fn an_outage_of_one_cluster_hides_no_failure_in_another() {
-        let outages = [Outage { connect_cluster: Some("cdc".into()), why: "refused".into() }];
-        let in_etl = |state| check([connector(State::Running, &[state]).in_cluster(Some("etl"))], &outages);
-        let failed = in_etl(State::Failed);
-        assert_eq!(failed.level, Level::Fail);
-        assert_eq!(failed.detail, "task 0 of connector etl/a b failed: Boom; Connect cluster cdc: refused");
-        let unknown = in_etl(State::Running);
-        assert_eq!(unknown.level, Level::Unknown);
-        assert_eq!(unknown.next.unwrap(), "logbus connect list --connect-cluster cdc");
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use logbus_client::Cluster;
-use logbus_findings::fetch_notices;
 use logbus_findings::notices::Notice;
 use logbus_model::{CollectRows as _, SuggestedCommand, format, plural};
 use logbus_ops::doctor::Health;
 use logbus_ops::migration::{Finding, Software, Status};
+use logbus_watch::notices;
 
 const CHECK: &str = "set aside";
 
@@ -15,7 +15,7 @@ const CHECK: &str = "set aside";
 pub(super) async fn check(cluster: &Cluster, status: &Status) -> Vec<Finding> {
     let nodes = status.nodes.iter().filter(|node| node.broker && node.software == Some(Software::Logbus));
     let brokers = Vec::from_iter(nodes.map(|node| node.id));
-    let notices = fetch_notices(cluster, &brokers, BTreeSet::new()).await;
+    let notices = notices::fetch(cluster, &brokers, BTreeSet::new()).await;
     let mut by_broker: BTreeMap<i32, Vec<&Notice>> = BTreeMap::new();
     notices.set_aside().for_each(|notice| by_broker.entry(notice.broker).or_default().push(notice));
     let at_least = if notices.is_truncated() { "at least " } else { "" };

@@ -18,9 +18,9 @@ use logbus_cli_common::terminal::cell;
 use logbus_client::Visibility;
 use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{Cluster, Topics};
-use logbus_findings::diagnosis::TopicStorage;
-use logbus_findings::{Finding, is_command, remote_metadata, uploads};
-use logbus_model::{CollectRows as _, TimestampMs, plural};
+use logbus_findings::collect::findings_of_topic;
+use logbus_findings::{CheckId, Finding, Snapshot};
+use logbus_model::{CollectRows as _, plural};
 use logbus_ops::tiering::{PartitionTiers, Poller, TierSize, TieredTopic, Tiers, Uploads};
 use logbus_ops::topics::log_size::{LogSize, RemoteTier};
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
@@ -205,7 +205,7 @@ async fn view(cluster: &Cluster, names: &[String]) -> Result<Visibility, OpsErro
 
 async fn storage_findings(cluster: &Cluster, topic: &str) -> Vec<Finding> {
     let timeout = cluster.extend_for_latency(EXTRAS_TIMEOUT);
-    tokio::time::timeout(timeout, TopicStorage::findings_of(cluster, topic)).await.unwrap_or_default()
+    tokio::time::timeout(timeout, findings_of_topic(cluster, topic)).await.unwrap_or_default()
 }
 
 fn report_refusals(reporter: &mut Reporter, refused: &[(String, Refusal)]) {
@@ -317,7 +317,7 @@ fn warning(finding: &Finding) -> String {
 
     // A command stays on one line, so that it can be copied.
     let next = follow_up::complete(&format!("next: {}", finding.next));
-    text + &if is_command(&finding.next) { format!("  {next}\n") } else { wrapped("  ", &next, 2) }
+    text + &if finding.next.is_command() { format!("  {next}\n") } else { wrapped("  ", &next, 2) }
 }
 
 fn partitions(all: &[TopicView], wide: bool, style: Style) -> Table {
@@ -372,10 +372,11 @@ fn tiers(total: TierSize, tiering: &Tiers) -> String {
     if total.is_estimate {
         text.push_str("~ marks an estimate from offsets\n");
     }
-    text.extend(uploads::unknown(tiering).map(|reason| reason + "\n"));
-    for finding in
-        remote_metadata::evaluate(tiering).into_iter().chain(uploads::evaluate(tiering, TimestampMs::now().0))
-    {
+
+    let evaluation = Snapshot::of_tiers(tiering).evaluate();
+    let unknown = evaluation.unknown.iter().filter(|unknown| unknown.check == Some(CheckId::Uploads));
+    text.extend(unknown.map(|unknown| format!("{}\n", unknown.text)));
+    for finding in evaluation.of_check(CheckId::RemoteMetadata).chain(evaluation.of_check(CheckId::Uploads)) {
         text.push_str(&format!("{}:\n  {}\n  next: {}\n", finding.cause, finding.effects.join("\n  "), finding.next));
     }
     text

@@ -12,7 +12,7 @@ fn measured(partitions: &[UnhealthyPartition], is_advancing: bool, rate: Option<
     let mut investigation = Investigation::default();
     for partition in partitions {
         let leader = partition.leader.unwrap();
-        let throttle = rate.map(|rate| Throttle { rate, broker: leader, topic: "t".to_owned(), is_static: false });
+        let throttle = rate.map(|rate| Throttle { rate, broker: leader, topic: "t".to_owned() });
         let link = |&follower| Link { leader, follower, is_advancing: Some(is_advancing), throttle: throttle.clone() };
         investigation.replication.links.extend(partition.out.iter().map(link));
     }
@@ -38,7 +38,11 @@ fn a_leader_from_which_no_follower_fetches_is_one_finding_with_its_listener() {
     assert_eq!(found.id.to_string(), "replication-blocked:1");
     assert_eq!(found.cause, "brokers 2, 3 cannot fetch from broker 1 at INTERNAL://a:9093");
     assert_eq!(found.effects[..2], ["2 replicas out of sync", "1 partition under min ISR"]);
-    assert_eq!(ids(&partitions, &Investigation::default()), ["replication-blocked:1"], "before the first survey");
+    assert!(found.next.to_string().contains("stop broker 1"), "{}", found.next);
+
+    let [unmeasured] = &evaluate(&partitions, &Investigation::default())[..] else { panic!() };
+    assert_eq!(unmeasured.id, found.id);
+    assert!(!unmeasured.next.to_string().contains("stop"), "{}", unmeasured.next);
 }
 
 #[test]
@@ -54,7 +58,7 @@ fn one_broken_link_names_both_brokers() {
     let found = evaluate(&partitions, &measured(&partitions, false, None)).remove(0);
 
     assert_eq!(found.cause, "broker 3 is not fetching from broker 1");
-    assert!(found.next.contains("doctor --node"), "{}", found.next);
+    assert!(found.next.to_string().contains("doctor --node"), "{}", found.next);
 }
 
 #[test]
@@ -90,10 +94,13 @@ fn a_low_throttle_explains_a_stall_and_a_high_one_does_not() {
     let mut low = measured(&partitions, false, Some(1_000));
     let found = evaluate(&partitions, &low).remove(0);
     assert!(found.cause.contains("the replication of t is throttled"), "{}", found.cause);
-    assert_eq!(found.next, "logbus brokers throttle --clear --dry-run");
+    assert_eq!(found.next.to_string(), "logbus brokers throttle --clear --dry-run");
 
     low.replication.is_reassigning = true;
-    assert_eq!(evaluate(&partitions, &low)[0].next, "logbus partitions reassign throttle --rate 10485760 --dry-run");
+    assert_eq!(
+        evaluate(&partitions, &low)[0].next.to_string(),
+        "logbus partitions reassign throttle --rate 10485760 --dry-run"
+    );
 
     assert_eq!(ids(&partitions, &measured(&partitions, false, Some(50_000_000))), ["replication-blocked:1"]);
 }
@@ -108,7 +115,7 @@ fn an_expired_certificate_is_named_although_every_link_is_broken() {
 
     let found = evaluate(&partitions, &investigation).remove(0);
     assert!(found.cause.ends_with("; at SSL://b:9093, the certificate of CN=b expired at noon"), "{}", found.cause);
-    assert_eq!(found.next, "renew the certificate of the replication listener on broker 2");
+    assert_eq!(found.next.to_string(), "renew the certificate of the replication listener on broker 2");
 }
 
 #[test]
@@ -127,5 +134,5 @@ fn a_demotion_explains_its_replicas_and_blames_no_leader() {
     let found = evaluate(&partitions, &investigation).remove(0);
     assert!(found.is_demotion());
     assert_eq!(found.cause, "broker 2 is demoted, because writes to /data stopped completing");
-    assert!(found.next.starts_with("check the disk of broker 2"), "{}", found.next);
+    assert!(found.next.to_string().starts_with("check the disk of broker 2"), "{}", found.next);
 }

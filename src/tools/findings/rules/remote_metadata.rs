@@ -1,12 +1,13 @@
-//! The finding about remote records that `__remote_log_metadata` does not locate.
+//! Finds the remote records that `__remote_log_metadata` does not locate.
 
 use serde::Serialize;
 
 use crate::cluster::count;
 use crate::reading::Reading;
-use crate::{CheckId, Evidence, Finding, Kind, Severity, Subject};
+use crate::rule::{Input, Outcome};
+use crate::{Evidence, Finding, Kind, Severity, Subject};
 use logbus_model::{SuggestedCommand, format};
-use logbus_ops::tiering::{METADATA_TOPIC, MetadataGap, Tiers};
+use logbus_ops::tiering::{METADATA_TOPIC, MetadataGap, Tiers, Uploads};
 
 /// The partitions that have remote offsets without a finished segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -25,12 +26,26 @@ pub struct MissingMetadata {
     pub partitions: usize,
 }
 
+pub(super) fn evaluate(input: &Input<'_>) -> Outcome {
+    let facts = &input.snapshot.tiers;
+    // The rule for the uploads reports what is unknown.
+    let Some(tiers) = facts.last.as_deref().filter(|_| facts.unknown.is_none()) else { return Outcome::unchecked() };
+
+    let Some(finding) = finding(tiers) else {
+        let has_unread = tiers.partitions().any(|(.., partition)| matches!(partition.uploads, Uploads::Unknown { .. }));
+        let has_no_topics = tiers.is_incomplete && tiers.topics.is_empty();
+        return if has_unread || has_no_topics { Outcome::unchecked() } else { Outcome::default() };
+    };
+    let reading = Reading::count(gaps(tiers).count(), 0, finding.effects[0].clone());
+    Outcome::of([finding]).with_reading(reading)
+}
+
 fn gaps(tiers: &Tiers) -> impl Iterator<Item = (&str, i32, MetadataGap)> {
     tiers.partitions().filter_map(|(topic, index, partition)| Some((topic, index, partition.gap?)))
 }
 
 /// Returns the finding, if any partition has a gap.
-pub fn evaluate(tiers: &Tiers) -> Option<Finding> {
+fn finding(tiers: &Tiers) -> Option<Finding> {
     let (topic, partition, gap) = gaps(tiers).min_by_key(|(.., gap)| !gap.is_confirmed)?;
     let first_offset = gap.from;
     let last_offset = gap.to - 1;
@@ -59,11 +74,4 @@ pub fn evaluate(tiers: &Tiers) -> Option<Finding> {
         evidence: Evidence::RemoteMetadata(missing),
         ..Finding::new(Kind::RemoteMetadataMissing, Subject::Cluster, severity, cause, next)
     })
-}
-
-/// Counts the partitions that a finding is about, if it is this one. The check of the uploads reports metadata that
-/// cannot be read.
-pub(crate) fn reading(finding: &Finding) -> Option<Reading> {
-    let Evidence::RemoteMetadata(missing) = &finding.evidence else { return None };
-    Some(Reading::count(CheckId::RemoteMetadata, missing.partitions, 0, finding.effects.first()?.clone()))
 }

@@ -1,10 +1,11 @@
-//! Reports the brokers that are not at their advertised address.
+//! Finds the brokers that are not at their advertised address.
 
 use serde::Serialize;
 
-use super::{Context, Diagnosis};
+use crate::collect::Collected;
 use crate::reading::Reading;
-use crate::{CheckId, Evidence, Finding, Kind, Severity, Subject};
+use crate::rule::{Cleared, Input, Outcome};
+use crate::{Evidence, Finding, Kind, Severity, Subject};
 use logbus_model::plural;
 use logbus_ops::health::addresses::{BrokenAddress, Obstacle};
 
@@ -17,9 +18,8 @@ pub struct WrongAddress {
     pub responding_broker: Option<i32>,
 }
 
-/// The inspection has already tried the addresses, because its other facts depend on them.
-pub(super) async fn diagnose(context: Context<'_>) -> Diagnosis {
-    let inspection = context.inspection;
+pub(super) fn evaluate(_: &Input<'_>, collected: &Collected) -> Outcome {
+    let inspection = &collected.inspection;
     let led_by = |broker: i32| {
         let partitions = inspection.metadata.topics.values().flat_map(|topic| &topic.partitions);
         partitions.filter(|partition| partition.leader == broker).count()
@@ -27,9 +27,10 @@ pub(super) async fn diagnose(context: Context<'_>) -> Diagnosis {
     let wrong = inspection.broken_addresses.iter().filter(|broken| broken.is_wrong());
     let findings = Vec::from_iter(wrong.map(|broken| finding(broken, led_by(broken.broker))));
 
-    let reading = Reading::of_findings(CheckId::Addresses, &findings)
-        .unwrap_or_else(|| Reading::count(CheckId::Addresses, 0, 0, String::new()));
-    Diagnosis { readings: vec![reading], findings }
+    // A broker that does not respond may still have a wrong address.
+    let silent = inspection.facts.evidence.silent().map(Subject::Broker).collect();
+    let reading = Reading::of_findings(&findings);
+    Outcome::of(findings).with_reading(reading).with_cleared(Cleared::AllBut(silent))
 }
 
 fn finding(broken: &BrokenAddress, leads: usize) -> Finding {

@@ -1,18 +1,18 @@
-//! Findings about the uploads of tiered topics: one for each cause, with the partition that has waited longest.
+//! Finds the delayed uploads of tiered topics: one finding for each cause, with the partition that has waited longest.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::Serialize;
 
 use crate::cluster::count;
 use crate::reading::Reading;
-use crate::{CheckId, Completeness, Evidence, Finding, Kind, Severity, Subject};
-use logbus_model::format;
-use logbus_ops::health::Unit;
+use crate::rule::{Cleared, Input, Outcome};
+use crate::snapshot::TierFacts;
+use crate::{CheckId, Evidence, Finding, Kind, Severity, Snapshot, Subject, Unknown, unseen};
+use logbus_model::{SuggestedCommand, TimestampMs, format};
 use logbus_ops::tiering::{Cause, Delay, METADATA_TOPIC, Tiers, Uploads};
-
-const NEXT: &str = "logbus runbook stalled-uploads";
 
 /// The partitions whose uploads are behind for one cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -37,9 +37,37 @@ pub struct UploadBacklog {
     pub waiting_bytes: Option<i64>,
 }
 
-/// Returns whether findings of this kind come from [`evaluate`].
-pub const fn is_about_uploads(kind: Kind) -> bool {
-    matches!(kind, Kind::UploadsFailing | Kind::UploadsNotStarting | Kind::UploadsSlow | Kind::UploadsHeldBack)
+impl Snapshot {
+    /// Creates a snapshot that has only the current state of some tiered topics.
+    pub fn of_tiers(tiers: &Tiers) -> Snapshot {
+        let tiers = TierFacts { is_in_use: true, last: Some(Arc::new(tiers.clone())), unknown: None };
+        Snapshot { now_ms: TimestampMs::now().0, tiers, ..Snapshot::default() }
+    }
+}
+
+pub(super) fn evaluate(input: &Input<'_>) -> Outcome {
+    let facts = &input.snapshot.tiers;
+    let Some(tiers) = facts.last.as_deref().filter(|_| facts.unknown.is_none()) else {
+        let why = facts.unknown.iter().filter(|_| facts.is_in_use);
+        return Outcome::unchecked().lacking(why.map(|why| unseen::incomplete(CheckId::Uploads, why)));
+    };
+    if !facts.is_in_use {
+        return Outcome::default();
+    }
+
+    let now = input.snapshot.now_ms;
+    let backlogs = backlogs(tiers, now);
+    let reading = reading(&backlogs);
+    let outcome = Outcome::of(backlogs.into_iter().map(|backlog| finding(backlog, now))).with_reading(reading);
+
+    match unknown(tiers) {
+        Some(why) => outcome.lacking([Unknown::error(why)]),
+        // One topic with hidden configs must not keep a finding about the others open.
+        None if tiers.is_incomplete => outcome
+            .lacking([unseen::incomplete(CheckId::Uploads, "the configs of some topics cannot be read")])
+            .with_cleared(if tiers.topics.is_empty() { Cleared::nothing() } else { Cleared::default() }),
+        None => outcome,
+    }
 }
 
 const fn rating(cause: Cause) -> (Kind, Severity) {
@@ -52,8 +80,7 @@ const fn rating(cause: Cause) -> (Kind, Severity) {
     }
 }
 
-/// Returns the findings at time `now`.
-pub fn evaluate(tiers: &Tiers, now: i64) -> Vec<Finding> {
+fn backlogs(tiers: &Tiers, now: i64) -> Vec<UploadBacklog> {
     let mut by_kind: BTreeMap<Kind, Vec<(&str, i32, &Delay)>> = BTreeMap::new();
     for (topic, index, partition) in tiers.partitions() {
         if let Some(delay) = partition.uploads.delay() {
@@ -75,10 +102,10 @@ pub fn evaluate(tiers: &Tiers, now: i64) -> Vec<Finding> {
             waiting_bytes: all.iter().map(|(.., delay)| delay.waiting_bytes).sum(),
         })
     };
-    by_kind.into_values().filter_map(backlog).map(finding).collect()
+    by_kind.into_values().filter_map(backlog).collect()
 }
 
-fn finding(backlog: UploadBacklog) -> Finding {
+fn finding(backlog: UploadBacklog, now: i64) -> Finding {
     let UploadBacklog { cause, topic, partition, offset, waiting_ms, .. } = &backlog;
     let text = match cause {
         Cause::Failing => "uploads to remote storage are failing".to_owned(),
@@ -99,16 +126,19 @@ fn finding(backlog: UploadBacklog) -> Finding {
         format!("segment {offset} of {topic}-{partition} has waited {waited}{attempts}"),
         format!("{amount} waiting in {}", count(backlog.partitions, "partition")),
     ];
+
     let (kind, severity) = rating(*cause);
+    let next = SuggestedCommand::new("runbook stalled-uploads");
+    let began = now - waiting_ms;
     Finding {
         effects,
         evidence: Evidence::Uploads(backlog),
-        ..Finding::new(kind, Subject::Cluster, severity, text, NEXT)
+        ..Finding::new(kind, Subject::Cluster, severity, text, next).began_at(Some(began))
     }
 }
 
 /// Describes the partitions whose uploads cannot be verified, if there are any.
-pub fn unknown(tiers: &Tiers) -> Option<String> {
+fn unknown(tiers: &Tiers) -> Option<String> {
     let mut reasons = tiers.partitions().filter_map(|(.., partition)| match &partition.uploads {
         Uploads::Unknown { reason } => Some(reason),
         _ => None,
@@ -117,33 +147,23 @@ pub fn unknown(tiers: &Tiers) -> Option<String> {
     Some(format!("the uploads of {} are unknown: {reason}", count(1 + reasons.count(), "tiered partition")))
 }
 
-/// Counts the partitions whose uploads are behind, and names the worst one that `findings` have.
-pub(crate) fn reading(tiers: &Tiers, findings: &[Finding]) -> Reading {
-    const CHECK: CheckId = CheckId::Uploads;
-    let backlogs = findings.iter().filter_map(|finding| match &finding.evidence {
-        Evidence::Uploads(backlog) => Some((finding.severity, backlog)),
-        _ => None,
-    });
-    let partitions = backlogs.clone().map(|(_, backlog)| backlog.partitions).sum();
-    let worst = backlogs.min_by_key(|(severity, backlog)| (*severity, Reverse(backlog.waiting_ms)));
-    let gap = unknown(tiers).or(tiers.is_incomplete.then(|| "the configs of some topics cannot be read".to_owned()));
-
-    match (worst, gap) {
-        (Some((_, UploadBacklog { topic, partition, cause, .. })), gap) => Reading {
-            completeness: gap.map_or(Completeness::Complete, Completeness::Unanswered),
-            ..Reading::count(CHECK, partitions, 0, format!("{topic}-{partition}: {}", cause.text()))
-        },
-        (None, Some(gap)) => Reading::unanswered(CHECK, 0.0, Unit::Count, gap),
-        (None, None) => Reading::count(CHECK, 0, 0, String::new()),
-    }
+/// Counts the partitions whose uploads are behind, and names the worst one.
+fn reading(backlogs: &[UploadBacklog]) -> Reading {
+    let worst = backlogs.iter().min_by_key(|backlog| (rating(backlog.cause).1, Reverse(backlog.waiting_ms)));
+    let detail = worst.map(|worst| format!("{}-{}: {}", worst.topic, worst.partition, worst.cause.text()));
+    Reading::count(backlogs.iter().map(|backlog| backlog.partitions).sum(), 0, detail.unwrap_or_default())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checks::of_uploads as check;
+    use crate::cluster::fixtures::lines;
     use logbus_ops::health::Level;
     use logbus_ops::tiering::PartitionTiers;
+
+    fn check(tiers: &Tiers) -> crate::Check {
+        Snapshot::of_tiers(tiers).evaluate().check(CheckId::Uploads).unwrap().clone()
+    }
 
     fn behind(cause: Cause, since_ms: i64) -> Uploads {
         let waiting_records = 10;
@@ -162,7 +182,7 @@ mod tests {
         let all =
             tiers(vec![behind(Cause::Failing, 50_000), behind(Cause::Hung, 0), behind(Cause::OpenTransaction, 0)]);
         assert_eq!(
-            Vec::from_iter(evaluate(&all, 60_000).iter().map(|found| format!("{} {found}", found.id))),
+            lines(&Snapshot { now_ms: 60_000, ..Snapshot::of_tiers(&all) }),
             [
                 "uploads-failing an upload to remote storage hangs: segment 4,000 of t-1 has waited 1m, 2.0 MiB waiting \
                  in 2 partitions",
