@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::count;
-use crate::{Condition, Evidence, Finding, Kind, Severity, Subject};
+use crate::{Condition, Evidence, Finding, Fix, Kind, Severity, Subject};
 use logbus_forecast::disk::DiskForecast;
 use logbus_forecast::retention::{Limit, RetentionForecast};
 use logbus_model::SuggestedCommand;
@@ -28,7 +28,7 @@ impl FillingDisk {
     pub fn finding(&self) -> Finding {
         let FillingDisk { broker, path, forecast } = self;
         let cause = format!("a disk of broker {broker} will be full {}", forecast.when());
-        let next = format!("logbus brokers describe {broker}");
+        let next = SuggestedCommand::new("brokers describe").arg(broker);
         Finding {
             effects: forecast.evidence(path),
             evidence: Evidence::FillingDisk(self.clone()),
@@ -74,14 +74,13 @@ impl ExpiringBacklog {
     }
 }
 
-/// Returns the preview that doubles a topic's limit, from its value or the backlog's age or size.
-pub(crate) fn raise_retention(topic: &str, limit: Limit, current: i64) -> SuggestedCommand {
+/// Returns the fix that doubles a topic's limit, from its value or the backlog's age or size.
+pub(crate) fn raise_retention(topic: &str, limit: Limit, current: i64) -> Fix {
     let doubled = current.saturating_mul(2);
-    let config = match limit {
-        Limit::Time => format!("retention.ms={}", (doubled / MIN_RAISED_MS).max(1) * MIN_RAISED_MS),
-        Limit::Bytes => format!("retention.bytes={doubled}"),
-    };
-    SuggestedCommand::new("topics alter").arg(topic).option("--config", config).flag("--dry-run")
+    match limit {
+        Limit::Time => Fix::set_topic_config(topic, "retention.ms", (doubled / MIN_RAISED_MS).max(1) * MIN_RAISED_MS),
+        Limit::Bytes => Fix::set_topic_config(topic, "retention.bytes", doubled),
+    }
 }
 
 /// Returns whether a partition in this condition is not consumed at all, or `None` if it gets no forecast. Old records

@@ -113,7 +113,7 @@ pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<
         return Ok(Partial::new(rows, Vec::new()));
     }
 
-    measure_lag(cluster, &brokers.live, &mut rows).await;
+    shortfalls.extend(measure_lag(cluster, &brokers.live, &mut rows).await);
     if let Some(quorum) = &brokers.quorum {
         let topic_ids = topics.into_iter().map(|topic| (topic.name, topic.id)).to_map();
         since::fill(cluster, quorum, &topic_ids, &mut rows).await;
@@ -198,8 +198,8 @@ async fn brokers(cluster: &Cluster, shortfalls: &mut Vec<Shortfall>) -> Result<B
     Ok(Brokers { live, fenced, silent_ms, quorum })
 }
 
-/// Fills in how far each replica is behind, from log end offsets and from sizes on disk.
-async fn measure_lag(cluster: &Cluster, live: &BTreeSet<i32>, rows: &mut [OutOfSync]) {
+/// Fills in how far each replica is behind, from log end offsets and from sizes on disk. Returns a missing ACL.
+async fn measure_lag(cluster: &Cluster, live: &BTreeSet<i32>, rows: &mut [OutOfSync]) -> Option<Shortfall> {
     // Each replica is compared with its leader, and only live brokers can respond.
     let mut replicas = Vec::new();
     for row in &*rows {
@@ -226,6 +226,9 @@ async fn measure_lag(cluster: &Cluster, live: &BTreeSet<i32>, rows: &mut [OutOfS
             row.full_disk = log_dirs::full_disk(own_dirs);
         }
     }
+
+    let fact = format!("the lag in records is unknown, because {}", end_offsets.denial()?);
+    Some(Shortfall::new(Part::Partitions, fact, "`logbus acls add` can allow it"))
 }
 
 /// Returns how far a follower is behind, if both values are known. They are not read at the same instant, so the

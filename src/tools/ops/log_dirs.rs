@@ -73,6 +73,11 @@ pub type Directories = Result<Vec<LogDirDescription>, ClientError>;
 
 /// Describes the log directories of `brokers`, with a result for each broker.
 pub async fn describe(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Directories> {
+    without_buckets(describe_with_buckets(cluster, brokers).await)
+}
+
+/// Like [`describe`], but keeps the bucket that Redpanda lists as a directory.
+pub async fn describe_with_buckets(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Directories> {
     describe_with(cluster, brokers, DescribeLogDirsRequest { topics: None }).await
 }
 
@@ -80,7 +85,15 @@ pub async fn describe(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Direc
 pub async fn describe_topic(cluster: &Cluster, brokers: &[i32], topic: &Topic) -> BTreeMap<i32, Directories> {
     let partitions = topic.partitions.iter().map(|partition| partition.index).collect();
     let topics = Some(vec![DescribableLogDirTopic { topic: topic.name.clone(), partitions }]);
-    describe_with(cluster, brokers, DescribeLogDirsRequest { topics }).await
+    without_buckets(describe_with(cluster, brokers, DescribeLogDirsRequest { topics }).await)
+}
+
+/// Redpanda lists each tiered partition again in `remote://BUCKET`, which is neither a disk nor a replica.
+fn without_buckets(mut described: BTreeMap<i32, Directories>) -> BTreeMap<i32, Directories> {
+    for dirs in described.values_mut().flatten() {
+        dirs.retain(|dir| !dir.path.starts_with("remote://"));
+    }
+    described
 }
 
 async fn describe_with(
@@ -170,4 +183,23 @@ async fn describe_broker(cluster: &Cluster, id: i32, wanted: &DescribeLogDirsReq
             .collect(),
     };
     Ok(response.results.into_iter().map(directory).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bucket_of_redpanda_is_no_log_directory() {
+        let dir = |path: &str| LogDirDescription {
+            path: path.to_owned(),
+            error: ErrorCode::None,
+            total_bytes: None,
+            usable_bytes: None,
+            replicas: Vec::new(),
+        };
+
+        let described = without_buckets([(1, Ok(vec![dir("/data"), dir("remote://bucket")]))].into());
+        assert_eq!(described[&1].as_ref().unwrap(), &[dir("/data")]);
+    }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use logbus_client::{At, ClientError, Cluster, OffsetAt, Target};
-use logbus_model::CollectRows as _;
+use logbus_client::{At, ClientError, Cluster, ErrorKind, OffsetAt, Target};
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
@@ -35,6 +35,12 @@ impl ReplicaOffsets {
         self.0.get(&broker)?.as_ref().ok()?.get(at).copied()
     }
 
+    /// Returns a sentence that names the missing ACL, if a broker has denied the request, as Kafka does from 4.5 on.
+    pub fn denial(&self) -> Option<&'static str> {
+        let is_denied = self.errors().any(|(_, error)| error.kind() == ErrorKind::Denied);
+        is_denied.then_some("the offsets of followers need the ClusterAction ACL on the cluster")
+    }
+
     /// Returns the brokers whose request failed.
     pub fn errors(&self) -> impl Iterator<Item = (i32, &ClientError)> {
         self.0.iter().filter_map(|(broker, offsets)| Some((*broker, offsets.as_ref().err()?)))
@@ -64,12 +70,50 @@ async fn read_from(
     let response = cluster.connection(Target::Broker(broker)).await?.send(&request).await?;
 
     let mut offsets = BTreeMap::new();
+    let mut denial = None;
     for topic in response.topics {
         for partition in topic.partitions {
             if partition.error_code == 0 && partition.offset >= 0 {
                 offsets.insert((topic.name.clone(), partition.partition_index), partition.offset);
             }
+            let code = ErrorCode::from_code(partition.error_code);
+            if ErrorKind::of(code) == ErrorKind::Denied {
+                denial = Some(code);
+            }
         }
     }
-    Ok(offsets)
+
+    match denial {
+        Some(code) if offsets.is_empty() => {
+            Err(ClientError::refused(format!("cannot read the offsets of broker {broker}"), code, None))
+        }
+        _ => Ok(offsets),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_client::{Topics, scripted};
+    use logbus_wire::api::ApiKey;
+    use logbus_wire::messages::list_offsets::{
+        ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
+    };
+
+    #[tokio::test]
+    async fn a_denial_names_the_missing_acl() {
+        let script = |request: &scripted::MockRequest| {
+            let error_code = ErrorCode::ClusterAuthorizationFailed.code();
+            let partitions = vec![ListOffsetsPartitionResponse { error_code, ..Default::default() }];
+            let topics = vec![ListOffsetsTopicResponse { name: "t".to_owned(), partitions }];
+            (request.key == ApiKey::ListOffsets)
+                .then(|| request.answer(&ListOffsetsResponse { topics, ..Default::default() }))?
+        };
+        let cluster = scripted::cluster(script).await;
+        cluster.metadata(Topics::None).await.unwrap();
+
+        let offsets =
+            ReplicaOffsets::read(&cluster, vec![(scripted::NODE, ("t".to_owned(), 0))], OffsetAt::Latest).await;
+        assert!(offsets.denial().is_some_and(|denial| denial.contains("ClusterAction")));
+    }
 }

@@ -81,7 +81,7 @@ fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         }
         writeln!(streams.out, "Querying brokers for log directories information")?;
         let mut found = BTreeMap::new();
-        for (id, directories) in log_dirs::describe(&cluster, &requested).await {
+        for (id, directories) in log_dirs::describe_with_buckets(&cluster, &requested).await {
             match directories {
                 Ok(directories) => drop(found.insert(id, directories)),
                 Err(error) => {

@@ -68,8 +68,6 @@ pub struct Throttle {
     pub broker: i32,
     /// One of the throttled topics.
     pub topic: String,
-    /// Whether the rate is in the broker's config file.
-    pub is_static: bool,
 }
 
 /// The listener on which a leader serves its followers.

@@ -25,6 +25,8 @@ pub struct DelayedDir {
     pub is_stalled: bool,
     /// The age of the oldest waiting write if so, and otherwise the mean time of a slow one.
     pub delay_ms: i64,
+    /// The time since the delays began.
+    pub age_ms: i64,
 }
 
 /// A broker that has given up leaderships and ISRs, because it is far slower than its peers.
@@ -63,11 +65,16 @@ impl Measurements {
 
         let mut dirs = Vec::new();
         for dir in &load.stalled_dirs {
-            dirs.push(DelayedDir { path: dir.path.clone(), is_stalled: true, delay_ms: dir.wait_ms });
+            dirs.push(DelayedDir {
+                path: dir.path.clone(),
+                is_stalled: true,
+                delay_ms: dir.wait_ms,
+                age_ms: dir.wait_ms,
+            });
         }
         for dir in load.slow_dirs.iter().flatten().filter(|dir| is_slow(dir, is_busy)) {
             let delay_ms = dir.slow_write_ms / dir.slow_writes;
-            dirs.push(DelayedDir { path: dir.path.clone(), is_stalled: false, delay_ms });
+            dirs.push(DelayedDir { path: dir.path.clone(), is_stalled: false, delay_ms, age_ms: dir.age_ms });
         }
         dirs.sort_rows_by_key(|dir| std::cmp::Reverse((dir.is_stalled, dir.delay_ms)));
         dirs

@@ -21,6 +21,17 @@ pub struct Measurements {
 impl LoadSource {
     /// Requests the load of these brokers, without their client tables.
     pub async fn measurements(&self, brokers: &[i32], include_blocked_clients: bool) -> Measurements {
+        let request = DescribeLoadRequest { include_load: true, include_blocked_clients, ..Default::default() };
+        self.measure(brokers, request).await
+    }
+
+    /// Requests the load of these brokers, with their client tables.
+    pub async fn measurements_with_clients(&self, brokers: &[i32]) -> Measurements {
+        let request = DescribeLoadRequest { include_load: true, include_clients: true, ..Default::default() };
+        self.measure(brokers, request).await
+    }
+
+    async fn measure(&self, brokers: &[i32], request: DescribeLoadRequest) -> Measurements {
         if self.cluster.was_denied(&Permission::DescribeCluster) {
             return Measurements { is_denied: true, ..Measurements::default() };
         }
@@ -28,7 +39,7 @@ impl LoadSource {
         let mut requests = JoinSet::new();
         for &id in brokers {
             let source = self.clone();
-            let request = DescribeLoadRequest { include_load: true, include_blocked_clients, ..Default::default() };
+            let request = request.clone();
             requests.spawn(async move { (id, source.step("DescribeCluster", source.report(id, &request)).await) });
         }
 

@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use bytes::Bytes;
+use logbus_model::TimestampMs;
 use logbus_wire::api::ApiKey;
 use logbus_wire::header::RequestHeader;
 use logbus_wire::messages::api_versions::ApiVersionsRequest;
@@ -22,7 +23,8 @@ use crate::support::harness::{TinyDisk, command_result, free_address, free_port,
 use crate::support::local_cluster::LocalCluster;
 use crate::support::node::{CLUSTER, Node, NodeBuilder};
 use crate::support::node_cluster::NodeCluster;
-use crate::support::test_client::TestClient;
+use crate::support::slow_link::SlowLink;
+use crate::support::test_client::{TestClient, batch_of};
 
 pub fn a_dead_cluster_is_unreachable() -> Outcome {
     let (mut broker, frontends) = start();
@@ -223,6 +225,34 @@ fn cluster_advertising(advertise: impl Fn(usize, &[String]) -> (Option<String>, 
              replica.lag.time.max.ms=3000"
         ))
     }))
+}
+
+#[test]
+fn producers_that_wait_behind_a_slow_link_to_all_followers_are_a_finding() {
+    let client = free_address();
+    let internal = free_address();
+    let link = SlowLink::start(&internal, Duration::from_secs(1));
+    let listeners = |client: &str, internal: &str| format!("PLAINTEXT://{client},INTERNAL://{internal}");
+    let node = |builder: NodeBuilder, own: String, advertised: String| {
+        builder.listeners(&own).properties(&format!(
+            "advertised.listeners={advertised}\ninter.broker.listener.name=INTERNAL\n\
+             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT"
+        ))
+    };
+    let follower = |id| {
+        let own = listeners(&free_address(), &free_address());
+        node(NodeBuilder::broker(id), own.clone(), own)
+    };
+    let leader = node(NodeBuilder::combined(0), listeners(&client, &internal), listeners(&client, &link.address));
+    let cluster = NodeCluster::of([leader, follower(1), follower(2)]);
+    cluster.tool("topics create t --assignment 0:1:2");
+
+    let producer = TestClient::with_client_id("billing", &client);
+    let _traffic = Traffic::repeat(move || drop(producer.produce("t", 0, batch_of(b"v", TimestampMs::now()))));
+    assert!(wait_until(|| {
+        let out = command_result(logbus(["health", "-b", &client]).output().unwrap()).out;
+        out.contains("producers wait for broker 0") && out.contains("billing") && out.contains("ruled out")
+    }));
 }
 
 pub fn followers_cannot_reach_their_leader() -> Outcome {

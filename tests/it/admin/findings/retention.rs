@@ -6,8 +6,11 @@ use logbus_model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 
 use super::HOUR_MS;
+use super::disks::run;
 use super::frontends::{Frontends, Outcome};
 use super::traffic::batch;
+use crate::admin::alerts::hook::Hook;
+use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{Broker, wait_until};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::{TestClient, batch_of};
@@ -50,6 +53,50 @@ pub fn records_arrive_older_than_the_retention() -> Outcome {
     assert_eq!(client.produce("t", 0, in_seconds()).error_code, 0);
     frontends.agree_on(&[]);
     Some(compared)
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_further_topic_with_the_same_problem_resolves_no_alert() {
+    let broker = Broker::with(&[NO_RETENTION_CHECK]);
+    let client = TestClient::connect(&broker.bootstrap());
+    let write_in_seconds = |topic: &str, bytes: usize| {
+        client.create(topic, 1, &[]);
+        let records = batch_of(&vec![b'x'; bytes], TimestampMs(TimestampMs::now().0 / 1000));
+        assert_eq!(client.produce(topic, 0, records).error_code, 0);
+    };
+    (1..=10).for_each(|n| write_in_seconds(&format!("s{n:02}"), n));
+
+    let hook = Hook::start();
+    let config = tempfile::NamedTempFile::new().unwrap();
+    let receiver = format!("{{name: hook, url: '{}', severity: warn, names: 's*'}}", hook.url("/"));
+    fs::write(config.path(), format!("alerts: {{delay: 0s, receivers: [{receiver}]}}")).unwrap();
+    let _daemon = AdminDaemon::start(&["-b", &broker.bootstrap(), "--config", config.path().to_str().unwrap()]);
+    assert!(wait_until(|| hook.requests().len() == 10));
+
+    // Without a delay, an end would be queued before the new start.
+    write_in_seconds("s11", 10_000);
+    assert!(wait_until(|| hook.requests().iter().any(|request| request.body["id"] == "retention-premature:s11")));
+    assert!(hook.requests().iter().all(|request| request.body["status"] == "firing"));
+}
+
+#[test]
+fn a_small_topic_is_checked_beside_more_large_partitions_than_one_run_covers() {
+    let broker = Broker::with(&[NO_RETENTION_CHECK]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("large", 510, &[]);
+    for partition in 0..510 {
+        assert!(wait_until(
+            || client.produce("large", partition, batch_of(&[0; 99], TimestampMs::now())).error_code == 0
+        ));
+    }
+    let healthy = run(&broker.bootstrap(), "health --disk 100 -o wide");
+    assert!(healthy.code == 0 && healthy.out.contains("checked 501 of 510 partitions"), "{healthy:?}");
+
+    client.create("small", 1, &[]);
+    assert_eq!(client.produce("small", 0, batch_of(b"v", TimestampMs(TimestampMs::now().0 / 1000))).error_code, 0);
+    let ran = run(&broker.bootstrap(), "health --strict");
+    assert!(ran.code == 5 && ran.out.contains("retention deletes new records of small"), "{ran:?}");
 }
 
 pub fn one_replica_is_not_compacted() -> Outcome {
@@ -100,4 +147,10 @@ pub fn the_offsets_topic_has_one_replica() -> Outcome {
     frontends.tool(&next_step(&frontends, ID).replace("--dry-run", "--yes"));
     frontends.agree_on(&[]);
     Some(compared)
+}
+
+pub fn the_schemas_topic_has_a_retention() -> Outcome {
+    let broker = Broker::start();
+    TestClient::connect(&broker.bootstrap()).create("_schemas", 1, &[]);
+    Some(Frontends::start(&broker.bootstrap()).agree_on(&["warn state-topic-not-compacted:_schemas"]))
 }

@@ -16,7 +16,13 @@ pub(super) async fn count_remote_records(cluster: &Cluster, impact: &mut Impact)
                 .push(format!("{name}: the records that are only in remote storage, which cannot be counted now"));
             continue;
         };
-        let lacking = lacking_on_followers(cluster, &topic).await;
+        let lacking = match lacking_on_followers(cluster, &topic).await {
+            Ok(lacking) => lacking,
+            Err(denial) => {
+                impact.uncounted.push(format!("{name}: the records that followers lack, because {denial}"));
+                continue;
+            }
+        };
         if lacking > 0 {
             let records = plural(lacking, "record");
             impact.uncounted.push(format!(
@@ -46,14 +52,19 @@ async fn count_on_leaders(cluster: &Cluster, name: &str, impact: &mut Impact) ->
     Some(topic.clone())
 }
 
-/// Returns the number of records that a leader has on disk, and one of its in-sync followers does not.
-async fn lacking_on_followers(cluster: &Cluster, topic: &Topic) -> usize {
+/// Returns the number of records that a leader has on disk, and one of its in-sync followers does not, or the ACL
+/// that is missing to count them.
+async fn lacking_on_followers(cluster: &Cluster, topic: &Topic) -> Result<usize, &'static str> {
     let at = |partition: &Partition| (topic.name.clone(), partition.index);
     let replicas = topic.partitions.iter().flat_map(|p| p.isr.iter().map(move |id| (*id, at(p)))).collect();
     let starts = ReplicaOffsets::read(cluster, replicas, OffsetAt::EarliestLocal).await;
+    if let Some(denial) = starts.denial() {
+        return Err(denial);
+    }
+
     let lacking = |partition: &Partition| {
         let start = |id: &i32| starts.get(*id, &at(partition));
         usize::try_from(partition.isr.iter().filter_map(start).max()? - start(&partition.leader)?).ok()
     };
-    topic.partitions.iter().filter_map(lacking).sum()
+    Ok(topic.partitions.iter().filter_map(lacking).sum())
 }

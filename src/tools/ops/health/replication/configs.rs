@@ -7,18 +7,26 @@ use super::{LaggingReplica, Listener, Throttle};
 use crate::configs::{self, ConfigEntry, Resource, ResourceType, Source};
 use crate::reassign::throttle::{ALL_REPLICAS, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS};
 use logbus_client::security::{ProblemKind, Tls, TlsFailure};
-use logbus_client::{Cluster, Permission, Properties};
+use logbus_client::{Cluster, Permission, Properties, Target};
 use logbus_model::CollectRows as _;
 use logbus_tasks::JoinSet;
+use logbus_wire::messages::list_offsets::ListOffsetsRequest;
 
 /// Maximum number of topics whose configs are read. A throttle that matters applies to some of them.
 const MAX_TOPICS: usize = 200;
 /// Timeout for the handshake with a replication listener, which a firewall often hides from this machine.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The configs that could be read. The cluster-wide defaults have an empty broker name.
+/// The version of ListOffsets in Kafka 3.9, which is the first release that applies a cluster-wide throttle.
+const LIST_OFFSETS_OF_3_9: i16 = 9;
+
 #[derive(Default)]
-pub(super) struct Configs(BTreeMap<(ResourceType, String), Vec<ConfigEntry>>);
+pub(super) struct Configs {
+    /// The configs that could be read. The cluster-wide defaults have an empty broker name.
+    entries: BTreeMap<(ResourceType, String), Vec<ConfigEntry>>,
+    /// The brokers that are known to apply a cluster-wide throttle.
+    with_shared_throttle: BTreeSet<i32>,
+}
 
 impl Configs {
     pub(super) async fn read(cluster: &Cluster, lagging: &[LaggingReplica], silent: &[i32]) -> Configs {
@@ -27,19 +35,30 @@ impl Configs {
         }
 
         let brokers = lagging.iter().flat_map(|replica| [replica.leader, replica.follower]).to_set();
-        let brokers = brokers.into_iter().filter(|id| !silent.contains(id)).map(Some).chain([None]);
+        let brokers = Vec::from_iter(brokers.into_iter().filter(|id| !silent.contains(id)));
         let topics = lagging.iter().map(|replica| replica.at.0.as_str()).to_set();
         let topics = topics.into_iter().take(MAX_TOPICS).map(Resource::topic);
-        let resources = Vec::from_iter(brokers.map(Resource::broker).chain(topics));
+        let resources =
+            Vec::from_iter(brokers.iter().copied().map(Some).chain([None]).map(Resource::broker).chain(topics));
 
         // The configs only explain replicas that are reported as out of sync in any case.
         let described = configs::describe(cluster, &resources, false).await.unwrap_or_default().into_iter();
         let by_name = described.filter_map(|each| Some(((each.resource.kind, each.resource.name), each.result.ok()?)));
-        Configs(by_name.to_map())
+        let entries = by_name.to_map();
+
+        let mut with_shared_throttle = BTreeSet::new();
+        for broker in brokers {
+            if let Ok(connection) = cluster.connection(Target::Broker(broker)).await
+                && connection.version_of::<ListOffsetsRequest>().is_ok_and(|version| version >= LIST_OFFSETS_OF_3_9)
+            {
+                with_shared_throttle.insert(broker);
+            }
+        }
+        Configs { entries, with_shared_throttle }
     }
 
     fn entry(&self, resource: Resource, name: &str) -> Option<&ConfigEntry> {
-        let entries = self.0.get(&(resource.kind, resource.name))?;
+        let entries = self.entries.get(&(resource.kind, resource.name))?;
         entries.iter().find(|entry| entry.name == name && entry.value.as_ref().is_some_and(|value| !value.is_empty()))
     }
 
@@ -57,10 +76,14 @@ impl Configs {
                 return None;
             }
 
-            let own = self.entry(Resource::broker(Some(broker)), rate).filter(|entry| entry.source != Source::Default);
-            let entry = own.or_else(|| self.entry(Resource::broker(None), rate))?;
+            // A rate in the config file has no effect.
+            let own =
+                self.entry(Resource::broker(Some(broker)), rate).filter(|own| own.source == Source::DynamicBroker);
+            let shared =
+                self.entry(Resource::broker(None), rate).filter(|_| self.with_shared_throttle.contains(&broker));
+            let entry = own.or(shared)?;
             let rate = entry.value.as_ref()?.parse().ok()?;
-            Some(Throttle { rate, broker, topic: topic.clone(), is_static: entry.source == Source::StaticBroker })
+            Some(Throttle { rate, broker, topic: topic.clone() })
         };
 
         let of_leader = on(replica.leader, LEADER_REPLICAS, LEADER_RATE);
@@ -119,7 +142,7 @@ mod tests {
     fn configs(values: &[(Resource, &str, &str)]) -> Configs {
         let mut configs = Configs::default();
         for (resource, name, value) in values {
-            configs.0.entry((resource.kind, resource.name.clone())).or_default().push(ConfigEntry {
+            configs.entries.entry((resource.kind, resource.name.clone())).or_default().push(ConfigEntry {
                 name: (*name).to_owned(),
                 value: Some((*value).to_owned()),
                 source: Source::DynamicBroker,
@@ -133,18 +156,32 @@ mod tests {
 
     #[test]
     fn a_rate_throttles_only_the_replicas_that_their_topic_lists() {
-        let configs = configs(&[
+        let mut configs = configs(&[
             (Resource::topic("t"), FOLLOWER_REPLICAS, "0:2, 1:3"),
             (Resource::broker(Some(1)), LEADER_RATE, "5"),
             (Resource::broker(Some(2)), FOLLOWER_RATE, "1000"),
             (Resource::broker(None), FOLLOWER_RATE, "9000"),
         ]);
+        configs.with_shared_throttle.insert(3);
         let rate = |partition, follower| {
             let replica = LaggingReplica { at: ("t".to_owned(), partition), leader: 1, follower };
             configs.throttle_of(&replica).map(|throttle| throttle.rate)
         };
 
         assert_eq!([rate(0, 2), rate(1, 3), rate(1, 2)], [Some(1000), Some(9000), None]);
+    }
+
+    #[test]
+    fn a_rate_that_the_broker_ignores_is_no_throttle() {
+        let replica = LaggingReplica { at: ("t".to_owned(), 0), leader: 1, follower: 2 };
+        let listed = || (Resource::topic("t"), FOLLOWER_REPLICAS, ALL_REPLICAS);
+
+        let before_3_9 = configs(&[listed(), (Resource::broker(None), FOLLOWER_RATE, "9")]);
+        assert_eq!(before_3_9.throttle_of(&replica), None);
+
+        let mut in_file = configs(&[listed(), (Resource::broker(Some(2)), FOLLOWER_RATE, "9")]);
+        in_file.entries.values_mut().flatten().for_each(|entry| entry.source = Source::StaticBroker);
+        assert_eq!(in_file.throttle_of(&replica), None);
     }
 
     #[test]
