@@ -13,8 +13,9 @@ use super::options::{Options, TopError};
 use super::update::{Event, apply_event, observe};
 use super::view::frame_as_text;
 use logbus_client::shortfall::facts;
+use logbus_findings::Unknown;
 use logbus_watch::connect;
-use logbus_watch::findings::{MissingData, of_cluster, part_warnings};
+use logbus_watch::findings::{of_cluster, part_warnings};
 use logbus_watch::inventory::survey;
 use logbus_watch::load::{LoadResult, poll};
 use logbus_watch::parts::Part;
@@ -30,7 +31,7 @@ pub struct Outcome {
     /// The findings that fail, as in `logbus health`.
     pub failures: Vec<logbus_findings::Finding>,
     /// The data that the frame lacks.
-    pub missing: Vec<MissingData>,
+    pub missing: Vec<Unknown>,
 }
 
 /// Prints the frame.
@@ -68,7 +69,8 @@ pub(super) async fn poll_twice(
     }));
     let inventory_source = Arc::clone(source);
     let mut inventory = logbus_tasks::spawn(async move { inventory_source.inventory().await });
-    let surveying = source.survey_poller().map(|poller| logbus_tasks::spawn(poller.poll_once()));
+    let mut surveyor = source.survey_poller();
+    let mut surveying = None;
     let wanted = source.load_source().zip(load::wanted(&model));
     let load = wanted.map(|(source, part)| logbus_tasks::spawn(async move { poll(&source, part).await }));
 
@@ -80,6 +82,10 @@ pub(super) async fn poll_twice(
             && model.cluster.seen.last(Part::Partitions).is_none()
         {
             return Err(TopError::Unanswered(since.why.clone()));
+        }
+        // The survey starts from the responses of the first round.
+        if let Some(mut poller) = surveyor.take() {
+            surveying = Some(logbus_tasks::spawn(async move { (poller.poll().await, poller) }));
         }
         tokio::time::sleep_until(second_poll).await;
     }
@@ -108,8 +114,12 @@ pub(super) async fn poll_twice(
         if of_cluster(&model.cluster).iter().any(logbus_findings::Finding::hides_data) && !surveying.is_finished() {
             surveying.abort();
         } else {
-            let result = surveying.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
-            survey::apply(&mut model.cluster, result);
+            let (first, mut poller) =
+                surveying.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+            model.cluster.take_survey(first);
+            if survey::current(&model.cluster).is_some_and(|survey| survey.needs_confirmation()) {
+                model.cluster.take_survey(poller.poll().await);
+            }
         }
     }
 
@@ -128,9 +138,9 @@ pub(super) async fn poll_twice(
     }
 
     let missing_for_tab = needs.into_iter().flat_map(|part| part_warnings(&model.cluster, part)).chain(missing_load);
-    let missing_for_tab = missing_for_tab.map(|text| MissingData { text, next: "logbus doctor".to_owned() });
+    let missing_for_tab = missing_for_tab.map(Unknown::error);
     let summary = model.cluster.summary();
-    let missing = summary.status.missing_data().into_iter().chain(missing_for_tab).collect();
+    let missing = summary.status.missing_data().chain(missing_for_tab).collect();
     let failures = summary.status.findings.iter().filter(|finding| finding.severity == logbus_findings::Severity::Fail);
     let outcome = Outcome { failures: failures.cloned().collect(), missing };
     Ok((model, outcome))

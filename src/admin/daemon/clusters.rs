@@ -43,6 +43,7 @@ use logbus_actions::partitions::ReassignmentWatcher;
 use logbus_alerts::Alerter;
 use logbus_client::{Cluster, Guard, Properties};
 use logbus_connect::{ConnectClusters, ConnectError};
+use logbus_findings::Thresholds;
 use logbus_findings::declarations::PolicyConfig;
 use logbus_grants::Grants;
 use logbus_http_client::parse_url;
@@ -77,6 +78,8 @@ pub struct ClusterConfig {
     pub alerts: Option<logbus_alerts::Config>,
     /// The groups to ignore, and the limits of the others.
     pub lag_policy: PolicyConfig,
+    /// The thresholds of the checks, alerts and metrics.
+    pub thresholds: Thresholds,
     /// The end-to-end latency probe, which writes to the cluster and is therefore optional.
     pub probe: Option<ProbeConfig>,
     /// Whether the daemon serves a Schema Registry that is stored in this cluster. Only one cluster can have it.
@@ -97,6 +100,7 @@ impl ClusterConfig {
             history_file: None,
             alerts: None,
             lag_policy: PolicyConfig::default(),
+            thresholds: Thresholds::default(),
             probe: None,
             serves_registry: false,
         }
@@ -198,7 +202,7 @@ pub(crate) struct ManagedCluster {
 impl ManagedCluster {
     pub(crate) fn new(config: ClusterConfig) -> Arc<ManagedCluster> {
         let connect = config.connect_clusters().map_err(|error| error.to_string()).transpose();
-        let own = Arc::new(CachedData::new(config.client.clone(), connect, &config.lag_policy));
+        let own = Arc::new(CachedData::new(config.client.clone(), connect, &config));
         let recorder = Recorder::new(Arc::clone(&own.monitor), config.history_file.clone());
         Arc::new(ManagedCluster {
             registry: config.serves_registry.then(|| Registry::new(config.client.clone(), check_may_delete)),

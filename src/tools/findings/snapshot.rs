@@ -1,22 +1,15 @@
-//! The input of the evaluation. A single run fills it from one sample, and a poller from its polls.
+//! The input of the evaluation, which `watch` fills from its polls.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::cluster::{DownBroker, Storage, UnhealthyPartition};
 use crate::connectors::health::Outage;
-use crate::group_lag::Reach;
 use crate::notices::Notices;
-use crate::rewinds::Rewind;
+use crate::rules::Rewind;
 use crate::survey::Survey;
-use crate::{Finding, GroupVerdict};
-use logbus_client::{At, Liveness};
-use logbus_connect::{Connector, ConnectorRef};
+use crate::{Finding, Gap, GroupVerdict, Since, Thresholds};
+use logbus_connect::{Connector, ConnectorRef, State};
 use logbus_lag::Policy;
-use logbus_model::TimestampMs;
-use logbus_ops::causes::Cause;
-use logbus_ops::evidence::Missing;
-use logbus_ops::health::{self, Facts, Inspection, Limits};
 use logbus_ops::tiering::Tiers;
 
 /// All that is known about a cluster at one time, and the limits that apply to it.
@@ -25,9 +18,11 @@ pub struct Snapshot {
     /// The time, in milliseconds since the epoch.
     pub now_ms: i64,
     /// The thresholds.
-    pub limits: Limits,
-    /// The lags that the limits in records apply to.
-    pub lag_reach: Reach,
+    pub thresholds: Thresholds,
+    /// What the collector lacks.
+    pub gaps: Vec<Gap>,
+    /// The findings of an earlier evaluation. Each lasts until its subject is cleared.
+    pub open: Arc<Vec<Finding>>,
     /// The groups to ignore, the services and jobs, and the limits in time.
     pub policy: Policy,
     /// The controller, the brokers and their partitions.
@@ -51,80 +46,18 @@ pub struct Snapshot {
 /// The state of the controller, the brokers and their partitions.
 #[derive(Debug, Default)]
 pub struct NodeFacts {
-    /// A phrase such as `since 12:22:14Z`, if no broker responds.
-    pub unreachable_since: Option<String>,
+    /// Present if no broker responds.
+    pub unreachable_since: Option<Since>,
     /// Present if no controller is active.
     pub no_controller: Option<NoController>,
     /// The brokers that are down.
     pub down: Vec<DownBroker>,
-    /// The storage of the others.
+    /// The brokers that respond.
+    pub serving: Vec<i32>,
+    /// The storage of those that have reported it.
     pub storage: Vec<Storage>,
     /// The partitions that are offline, under min ISR or under-replicated.
     pub partitions: Vec<UnhealthyPartition>,
-}
-
-impl NodeFacts {
-    /// Converts one sample.
-    pub(crate) fn of_inspection(inspection: &Inspection) -> NodeFacts {
-        let mut nodes = NodeFacts::of(&inspection.facts, &inspection.unregistered);
-        for unhealthy in &mut nodes.partitions {
-            let (topic, index) = &unhealthy.at;
-            let Some(partition) = health::partition(&inspection.metadata, topic, *index) else { continue };
-            unhealthy.leader = Some(partition.leader).filter(|leader| *leader >= 0);
-            unhealthy.in_sync = partition.isr.iter().filter(|id| !unhealthy.out.contains(id)).count();
-        }
-        nodes
-    }
-
-    /// Converts the facts, which have no leaders. `unregistered` are the brokers that only replica lists name.
-    pub(crate) fn of(facts: &Facts, unregistered: &[i32]) -> NodeFacts {
-        let no_controller = facts.evidence.missing.iter().find_map(|missing| match missing {
-            Missing::Controller { why, lacks_zookeeper } => {
-                Some(NoController { why: why.clone(), lacks_zookeeper: *lacks_zookeeper, since: None })
-            }
-            Missing::Broker { .. } => None,
-        });
-
-        let down = |cause: Cause| {
-            let state = match cause.broker {
-                _ if cause.liveness == Some(Liveness::Running) => crate::Outage::UnreachableFromHere,
-                id if facts.evidence.silent().any(|silent| silent == id) => crate::Outage::Unreachable,
-                id if unregistered.contains(&id) => crate::Outage::NotRegistered,
-                _ => crate::Outage::Fenced,
-            };
-            let down_ms = cause.since_ms.map(|since| TimestampMs::now().get() - since);
-            DownBroker { since: cause.since(), down_ms, cause, state }
-        };
-        // Facts that a program has filled in may name a broker without its impact.
-        let mut causes = facts.causes.clone();
-        for broker in facts.evidence.silent().chain(facts.fenced.iter().flatten().copied()) {
-            if causes.iter().all(|cause| cause.broker != broker) {
-                causes.push(Cause { broker, ..Cause::default() });
-            }
-        }
-
-        let mut partitions: BTreeMap<&At, UnhealthyPartition> = BTreeMap::new();
-        for (at, out) in &facts.under_replicated {
-            partitions.entry(at).or_default().out.clone_from(out);
-        }
-        for at in &facts.offline {
-            partitions.entry(at).or_default().is_offline = true;
-        }
-        for at in facts.under_min_isr.iter().flatten() {
-            partitions.entry(at).or_default().is_under_min_isr = true;
-        }
-
-        NodeFacts {
-            unreachable_since: None,
-            no_controller,
-            down: causes.into_iter().map(down).collect(),
-            storage: Storage::of(facts),
-            partitions: partitions
-                .into_iter()
-                .map(|(at, rest)| UnhealthyPartition { at: at.clone(), ..rest })
-                .collect(),
-        }
-    }
 }
 
 /// The lack of an active controller.
@@ -134,8 +67,8 @@ pub struct NoController {
     pub why: String,
     /// Whether it is ZooKeeper that the controller is missing.
     pub lacks_zookeeper: bool,
-    /// A phrase such as `since 12:22:14Z`.
-    pub since: Option<String>,
+    /// Its start, if that is known.
+    pub since: Option<Since>,
 }
 
 /// The state of the consumer groups.
@@ -153,6 +86,8 @@ pub struct GroupFacts {
     pub absent_services: Vec<Finding>,
     /// Whether ACLs hide groups that a poller used to see.
     pub has_lost_groups: bool,
+    /// The partitions of the groups that have a finding, or had one.
+    pub followed: crate::followed::Followed,
 }
 
 /// The reason why the groups were not checked.
@@ -182,8 +117,8 @@ pub struct TierFacts {
 pub struct ConnectFacts {
     /// The last known connectors that have a problem, each with its Connect cluster if there are several.
     unhealthy: Vec<(Option<String>, Connector)>,
-    /// The groups of the paused and stopped connectors.
-    pub(crate) paused_groups: Vec<String>,
+    /// The IDs of the connectors that are restarting, or have a task that is.
+    pub(crate) restarting: Vec<String>,
     /// The Connect clusters that have not responded recently.
     pub(crate) outages: Vec<Outage>,
 }
@@ -192,11 +127,14 @@ impl ConnectFacts {
     /// Keeps the connectors that have a problem.
     pub fn new<'a>(connectors: impl IntoIterator<Item = ConnectorRef<'a>>, outages: Vec<Outage>) -> ConnectFacts {
         let connectors = Vec::from_iter(connectors);
-        let paused_groups = crate::connectors::paused_groups(connectors.iter().copied());
+        let is_restarting = |each: &&ConnectorRef<'_>| {
+            each.state == State::Restarting || each.tasks_in(State::Restarting).next().is_some()
+        };
+        let restarting = connectors.iter().filter(is_restarting).map(|each| each.id()).collect();
 
         let unhealthy = connectors.into_iter().filter(|each| crate::connectors::health::problem(*each).is_some());
         let unhealthy = unhealthy.map(|each| (each.connect_cluster.map(str::to_owned), each.connector.clone()));
-        ConnectFacts { unhealthy: unhealthy.collect(), paused_groups, outages }
+        ConnectFacts { unhealthy: unhealthy.collect(), restarting, outages }
     }
 
     pub(crate) fn unhealthy(&self) -> impl Iterator<Item = ConnectorRef<'_>> {

@@ -79,14 +79,12 @@ impl fmt::Display for Cause {
     }
 }
 
-/// Returns the unavailable brokers, largest impact first. `readers` holds pairs of a group and a topic that it
-/// consumes.
+/// Returns the unavailable brokers, largest impact first.
 pub(crate) fn find<'a>(
     evidence: &Evidence,
     fenced: &BTreeSet<i32>,
     quorum: Option<&Quorum>,
     partitions: impl Iterator<Item = Placed<'a>>,
-    readers: &[(&str, &str)],
 ) -> Vec<Cause> {
     let mut causes = Vec::from_iter(fenced.iter().copied().map(Cause::fenced));
     for missing in &evidence.missing {
@@ -98,10 +96,11 @@ pub(crate) fn find<'a>(
     for cause in &mut causes {
         cause.since_ms = quorum.and_then(|quorum| last_fetch_ms(quorum, cause.broker));
     }
-    with_impact(causes, partitions, readers)
+    with_impact(causes, partitions, &[])
 }
 
 /// Counts the impact of each broker, and returns the largest first. Of two causes for one broker, the later one is kept.
+/// `readers` holds pairs of a group and a topic that it consumes.
 pub fn with_impact<'a>(
     causes: Vec<Cause>,
     partitions: impl Iterator<Item = Placed<'a>>,
@@ -170,8 +169,11 @@ mod tests {
             Placed { topic: "b", replicas: &[3, 1], leader: Some(3) },
             Placed { topic: "c", replicas: &[2, 1], leader: Some(1) },
         ];
+        let without_impact = |cause| Cause { replicas: 0, offline: 0, ..cause };
         let readers = [("g", "a"), ("g", "b"), ("h", "b"), ("i", "c")];
-        let found = find(&evidence, &BTreeSet::from([2]), None, partitions.into_iter(), &readers);
+        let found = find(&evidence, &BTreeSet::from([2]), None, partitions.into_iter());
+        let found =
+            with_impact(Vec::from_iter(found.into_iter().map(without_impact)), partitions.into_iter(), &readers);
         let lines: Vec<String> = found.iter().map(ToString::to_string).collect();
         assert_eq!(
             lines,

@@ -94,8 +94,12 @@ pub async fn listed_brokers(cluster: &Cluster) -> Result<Nodes> {
 }
 
 /// Lists the brokers with the fenced ones. If the cluster does not report those, they follow from the replica lists.
-pub(crate) async fn all_brokers(cluster: &Cluster, metadata: &Metadata) -> Result<Nodes> {
-    let mut known = listed_brokers(cluster).await?;
+pub async fn all_brokers(cluster: &Cluster, metadata: &Metadata) -> Result<Nodes> {
+    add_unlisted(cluster, listed_brokers(cluster).await?, metadata).await
+}
+
+/// Does the same for brokers that are already listed.
+pub(crate) async fn add_unlisted(cluster: &Cluster, mut known: Nodes, metadata: &Metadata) -> Result<Nodes> {
     if !cluster.supports(Capability::FencedBrokers).await? {
         let replicas = metadata.topics.values().flat_map(|topic| &topic.partitions).flat_map(|p| &p.replicas);
         let unlisted = unlisted_brokers(known.nodes.iter().map(|node| node.id), replicas.copied());

@@ -5,11 +5,10 @@
 
 mod absences;
 pub mod addresses;
+mod baseline;
 pub mod certificates;
-mod consumers;
 mod facts;
 mod inspection;
-mod lags;
 mod offsets_topic;
 mod power_cuts;
 pub mod replication;
@@ -20,11 +19,11 @@ use serde::Serialize;
 
 use logbus_client::{Metadata, Partition};
 
-pub use facts::{Facts, GroupLag};
 pub use {
     absences::{Absence, Absences, Fact},
-    consumers::LagCoverage,
-    inspection::{Inspection, Scope, UnavailableCoordinator, inspect, voters_not_following},
+    baseline::Baseline,
+    facts::{Facts, IsrChange},
+    inspection::{Inspection, UnavailableCoordinator, inspect, voters_not_following},
     offsets_topic::MissingOffsetsTopic,
     power_cuts::UnprotectedPartitions,
 };

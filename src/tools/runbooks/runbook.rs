@@ -20,7 +20,8 @@ pub mod under_replicated;
 use std::time::Duration;
 
 use logbus_client::Cluster;
-use logbus_ops::health::{Limits, Sampling};
+use logbus_findings::{Evaluation, Finding, Kind};
+use logbus_watch::diagnosis::{self, Request};
 
 pub use report::{Conclusion, Line, LineKind, Outcome, Report, Result};
 pub use run::Run;
@@ -37,12 +38,12 @@ pub trait Runbook {
 }
 
 /// Returns the findings that need no sample. A disk counts as full above `disk_percent`.
-async fn inspect(cluster: &Cluster, disk_percent: f64) -> Result<logbus_findings::Report> {
-    let options = logbus_findings::Options {
-        sampling: Sampling { sample: Duration::ZERO, network: None },
-        limits: Limits { disk_percent, ..Limits::default() },
-        groups: logbus_findings::Groups::Skip,
-        ..logbus_findings::Options::default()
-    };
-    Ok(Box::pin(logbus_findings::inspect(cluster, None, &options)).await?)
+async fn inspect(cluster: &Cluster, disk_percent: f64) -> Result<diagnosis::Report> {
+    let mut request = Request { sample: Duration::ZERO, is_cluster_only: true, ..Request::default() };
+    request.thresholds.limits.disk_percent = disk_percent;
+    Ok(diagnosis::diagnose(cluster, &request).await?)
+}
+
+fn of_kind(evaluation: &Evaluation, kind: Kind) -> impl Iterator<Item = &Finding> {
+    evaluation.findings.iter().filter(move |finding| finding.id.kind == kind)
 }

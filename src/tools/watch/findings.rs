@@ -1,90 +1,38 @@
-//! Fills the input of [`logbus_findings`] from the polls, and describes the data that it lacks.
+//! Fills the input of [`logbus_findings`] from the polls.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use super::connect;
-use super::format;
+use super::gaps;
+pub use super::gaps::{part_warnings, unavailable_offsets_partitions};
 use super::inventory::survey;
-use super::merge::find_group;
 use super::partition::{State, Trust};
 use super::parts::Part;
-use super::rows::{GroupRow, Health};
+use super::rows::Health;
 use super::samples::{BrokerSample, BrokerStatus, OutageCause, Since};
 use super::snapshot::ClusterSnapshot;
 use logbus_client::Liveness;
 use logbus_findings::cluster::{DownBroker, Storage, UnhealthyPartition};
-use logbus_findings::group_lag::Reach;
 use logbus_findings::snapshot::{ConnectFacts, GroupFacts, NoController, NodeFacts, Unchecked};
-use logbus_findings::{self as rules, GroupVerdict, Outage, Severity};
-use logbus_model::{CollectRows as _, OFFSETS_TOPIC};
+use logbus_findings::{self as rules, Evaluation, Finding, GroupVerdict, Outage, Severity, Thresholds};
+use logbus_model::CollectRows as _;
 use logbus_ops::causes::{self, Cause, Placed};
-use logbus_ops::health::Limits;
 
-/// A reason why the data is incomplete.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MissingData {
-    /// Description of the missing data.
-    pub text: String,
-    /// A command that shows more detail.
-    pub next: String,
-}
-
-/// Returns every reason why the data is incomplete.
-pub fn missing_data(snapshot: &ClusterSnapshot) -> Vec<MissingData> {
-    let causes = of_cluster(snapshot).into_iter().filter(rules::Finding::hides_data);
-    let causes = causes.map(|finding| MissingData { text: finding.to_string(), next: finding.next });
-    let polls =
-        broker_poll_warnings(snapshot).into_iter().map(|text| MissingData { text, next: "logbus doctor".to_owned() });
-    causes.chain(polls).chain(connect::missing_data(snapshot)).collect()
-}
-
-/// Describes failed polls and gaps in the last responses. Omits gaps caused by an unavailable broker, which has its own
-/// finding.
-pub fn poll_warnings(snapshot: &ClusterSnapshot) -> Vec<String> {
-    broker_poll_warnings(snapshot).into_iter().chain(snapshot.connectors_missing()).collect()
-}
-
-pub(crate) fn broker_poll_warnings(snapshot: &ClusterSnapshot) -> Vec<String> {
-    if snapshot.seen.unreachable_since().is_some() {
-        return Vec::new();
+impl ClusterSnapshot {
+    /// Applies every rule. All frontends get their findings, checks and level from this.
+    pub fn evaluate(&self) -> Evaluation {
+        snapshot(self, self.group_verdicts().collect()).evaluate()
     }
-    let failing = Part::ALL
-        .into_iter()
-        .filter_map(|part| Some(format!("cannot fetch {}: {}", part.name(), snapshot.seen.failing(part)?.why)));
-    let away = Trust::of(snapshot).away;
-    let gaps = snapshot.seen.shortfalls().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
-    let gaps = gaps.map(|gap| format!("missing {}", gap.fact));
-    let hidden_groups = Some(unavailable_offsets_partitions(snapshot)).filter(|n| *n > 0).map(|n| {
-        format!(
-            "groups may be missing: {} of {OFFSETS_TOPIC} unavailable",
-            format::plural(n, "partition", "partitions")
-        )
-    });
-    let has_outage = !away.is_empty() || snapshot.snapshot.leaderless.is_some();
-    let survey_error = snapshot.history.survey.as_ref().and_then(|result| result.error.as_ref());
-    let survey_error = survey_error.filter(|_| !has_outage).map(|why| format!("cannot run the health checks: {why}"));
-    failing
-        .chain(survey_error)
-        .chain(gaps)
-        .chain(hidden_groups)
-        .chain(snapshot.uploads_missing())
-        .chain(snapshot.notices_missing())
-        .collect()
-}
 
-/// Describes the failed poll and the gaps of one on-demand part.
-pub fn part_warnings(snapshot: &ClusterSnapshot, part: Part) -> Vec<String> {
-    let away = Trust::of(snapshot).away;
-    let failing = snapshot.seen.failing(part).map(|since| format!("cannot fetch {}: {}", part.name(), since.why));
-    let gaps = snapshot.seen.shortfalls_of(part).iter().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
-    failing.into_iter().chain(gaps.map(|gap| format!("missing {}", gap.fact))).collect()
-}
+    /// Returns the thresholds of the rules.
+    pub const fn thresholds(&self) -> Thresholds {
+        self.history.thresholds
+    }
 
-/// Counts the unavailable partitions of the offsets topic. The groups stored in them cannot even be listed.
-pub fn unavailable_offsets_partitions(snapshot: &ClusterSnapshot) -> usize {
-    let away = Trust::of(snapshot).away;
-    let kept = snapshot.snapshot.topics.iter().filter(|t| t.name == OFFSETS_TOPIC).flat_map(|t| &t.partitions);
-    kept.filter(|p| p.leader.is_none_or(|id| away.contains(&id))).count()
+    /// Sets the thresholds. The rules that need a survey apply them from the next one.
+    pub const fn set_thresholds(&mut self, thresholds: Thresholds) {
+        self.history.thresholds = thresholds;
+    }
 }
 
 /// Converts the severity of a finding to that of a row.
@@ -95,21 +43,21 @@ pub const fn health_of(severity: Severity) -> Health {
     }
 }
 
-/// Returns all findings, the most severe first. With the rows, only the groups that have a problem are evaluated again.
-pub fn all(cluster: &ClusterSnapshot, groups: &[GroupRow]) -> Vec<rules::Finding> {
-    let trust = Trust::of(cluster);
-    let problems = groups.iter().filter(|row| row.verdict.is_problem());
-    let problems = problems.filter_map(|row| find_group(&cluster.snapshot.groups, &row.id));
-    snapshot(cluster, problems.map(|group| cluster.verdict_with(group, &trust)).collect()).findings()
+/// Returns the current findings other than the verdicts on groups, the most severe first.
+pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<Finding> {
+    without_groups(cluster, Arc::default()).evaluate().findings
 }
 
-/// Returns the findings other than the verdicts on groups, the most severe first.
-pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
-    snapshot(cluster, Vec::new()).findings()
-}
-
-/// Returns the input of the evaluation. Verdicts are costly, so the caller passes only those that it needs.
+/// Returns the input of the evaluation, with the verdicts on all groups.
 pub(crate) fn snapshot(cluster: &ClusterSnapshot, verdicts: Vec<GroupVerdict>) -> rules::Snapshot {
+    let mut input = without_groups(cluster, cluster.open_findings());
+    input.groups.followed = cluster.follow_groups(&verdicts, &input.open);
+    input.groups.verdicts = verdicts;
+    input
+}
+
+/// Returns the input without the verdicts, which are costly.
+pub(crate) fn without_groups(cluster: &ClusterSnapshot, open: Arc<Vec<Finding>>) -> rules::Snapshot {
     let trust = Trust::of(cluster);
     let nodes = nodes(cluster, &trust);
     let survey = survey::current(cluster).cloned();
@@ -123,66 +71,88 @@ pub(crate) fn snapshot(cluster: &ClusterSnapshot, verdicts: Vec<GroupVerdict>) -
 
     rules::Snapshot {
         now_ms: cluster.now,
-        limits: Limits::default(),
-        lag_reach: Reach::Default,
+        thresholds: cluster.thresholds(),
+        gaps: gaps::all(cluster, &trust),
+        open,
         policy: cluster.lag_policy().clone(),
         nodes,
-        groups: groups(cluster, &trust, verdicts),
+        groups: groups(cluster, &trust),
         notices,
         tiers: cluster.tier_facts(),
-        connect: connect_facts(cluster),
+        connect: cluster.connectors().map(|_| ConnectFacts::new(cluster.all_connectors(), cluster.connect_outages())),
         forecasts: cluster.forecasts().collect(),
         rewinds: cluster.history.rewinds.current(cluster.now).map(|(_, rewind)| rewind.clone()).collect(),
         survey,
     }
 }
 
-pub(crate) fn connect_facts(cluster: &ClusterSnapshot) -> Option<ConnectFacts> {
-    cluster.connectors().map(|_| ConnectFacts::new(cluster.all_connectors(), cluster.connect_outages()))
-}
+fn groups(cluster: &ClusterSnapshot, trust: &Trust) -> GroupFacts {
+    let run = cluster.history.single_run.clone().unwrap_or_default();
+    let unread = || cluster.lag_policy().read_error().map(|reason| Unchecked::Failed(reason.to_owned()));
+    let unchecked = run.unchecked_groups.or_else(unread);
 
-fn groups(cluster: &ClusterSnapshot, trust: &Trust, verdicts: Vec<GroupVerdict>) -> GroupFacts {
-    let is_complete = cluster.is_fresh(Part::Groups);
+    let is_polled = cluster.is_fresh(Part::Groups);
+    let is_listed = is_polled && cluster.seen.shortfalls_of(Part::Groups).is_empty() && trust.away.is_empty();
     let mut absent_services = Vec::new();
-    if is_complete && cluster.seen.shortfalls_of(Part::Groups).is_empty() && trust.away.is_empty() {
+    if is_listed && run.groups_error.is_none() && !run.has_chosen_groups {
         let all = cluster.snapshot.groups.iter();
         let all = all.map(|group| (&*group.id, group.untold.is_some() || !group.offsets.is_empty()));
         absent_services = rules::group::absent_services(all, cluster.lag_policy());
     }
-    let has_lost_groups = cluster.has_lost_groups();
-    let unchecked = cluster.lag_policy().read_error().map(|reason| Unchecked::Failed(reason.to_owned()));
-    GroupFacts { verdicts, is_complete, unchecked, absent_services, has_lost_groups, ..GroupFacts::default() }
+
+    GroupFacts {
+        is_complete: (is_polled || run.has_chosen_groups) && run.groups_error.is_none(),
+        error: run.groups_error,
+        unchecked,
+        absent_services,
+        has_lost_groups: cluster.has_lost_groups(),
+        ..GroupFacts::default()
+    }
 }
 
 fn nodes(cluster: &ClusterSnapshot, trust: &Trust) -> NodeFacts {
     let snapshot = &cluster.snapshot;
-    let down: Vec<_> =
-        broker_causes(cluster).into_iter().map(|cause| down_broker(&snapshot.brokers, cause, cluster.now)).collect();
-    let storage: Vec<_> = snapshot.brokers.iter().filter(|b| b.standing == BrokerStatus::Serves).map(storage).collect();
+    let responding = || snapshot.brokers.iter().filter(|broker| broker.standing == BrokerStatus::Serves);
+    let serving = Vec::from_iter(responding().map(|broker| broker.id));
+
     let partitions = snapshot.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
     let unhealthy = partitions.filter_map(|(topic, p)| {
         let state = trust.state(p, cluster.needed_in_sync(topic, p));
-        (state >= State::UnderReplicated).then(|| UnhealthyPartition {
-            at: (topic.name.clone(), p.index),
+        let at = (state >= State::UnderReplicated).then(|| (topic.name.clone(), p.index))?;
+        let in_sync = p.isr.iter().filter(|id| !trust.away.contains(id)).count();
+        Some(UnhealthyPartition {
             leader: p.leader,
-            in_sync: p.isr.iter().filter(|id| !trust.away.contains(id)).count(),
+            in_sync,
             out: trust.out(p),
             is_offline: state >= State::Unanswered,
-            is_under_min_isr: state == State::UnderMinIsr,
+            is_under_min_isr: cluster.needed_in_sync(topic, p).is_some_and(|needed| in_sync < needed),
+            at,
         })
     });
 
+    let no_controller = |since: &Since| NoController {
+        why: since.why.clone(),
+        lacks_zookeeper: since.cause == Some(OutageCause::ZookeeperDown),
+        since: start(cluster, since),
+    };
     NodeFacts {
-        unreachable_since: cluster.seen.unreachable_since().map(format::since),
-        no_controller: snapshot.leaderless.as_ref().map(controller_outage),
-        down,
-        storage,
+        unreachable_since: cluster.seen.unreachable_since().and_then(|since| start(cluster, since)),
+        no_controller: snapshot.leaderless.as_ref().map(no_controller),
+        down: broker_causes(cluster).into_iter().map(|cause| down_broker(cluster, cause)).collect(),
+        storage: responding().filter_map(storage).collect(),
         partitions: unhealthy.collect(),
+        serving,
     }
 }
 
-fn down_broker(brokers: &[BrokerSample], cause: Cause, now: i64) -> DownBroker {
-    let broker = brokers.iter().find(|b| b.id == cause.broker);
+/// Returns the start of an outage. That it began before a single run says nothing.
+fn start(cluster: &ClusterSnapshot, since: &Since) -> Option<rules::Since> {
+    let is_known = !since.or_before || cluster.history.single_run.is_none();
+    is_known.then_some(rules::Since { ms: since.at, or_earlier: since.or_before })
+}
+
+fn down_broker(cluster: &ClusterSnapshot, cause: Cause) -> DownBroker {
+    let broker = cluster.snapshot.brokers.iter().find(|b| b.id == cause.broker);
     let out = broker.and_then(|b| b.out.as_ref());
     let state = match out {
         _ if cause.liveness == Some(Liveness::Running) => Outage::UnreachableFromHere,
@@ -190,24 +160,29 @@ fn down_broker(brokers: &[BrokerSample], cause: Cause, now: i64) -> DownBroker {
         Some(since) if since.cause == Some(OutageCause::NotRegistered) => Outage::NotRegistered,
         _ => Outage::Fenced,
     };
-    DownBroker { cause, state, since: out.map(format::since), down_ms: out.map(|since| now - since.at) }
+
+    // The quorum knows when a broker stopped that was already down at the first poll.
+    let last_fetch = survey::current(cluster).and_then(|survey| survey.last_fetches.get(&cause.broker));
+    let since = match last_fetch {
+        Some(&ms) if cause.liveness.is_none() && out.is_some_and(|since| since.or_before) => {
+            Some(rules::Since { ms, or_earlier: false })
+        }
+        _ => out.and_then(|since| start(cluster, since)),
+    };
+    DownBroker { cause, state, since }
 }
 
 /// A sample has the usage of a single disk only once that is nearly full. Until then, the total has to do.
-fn storage(broker: &BrokerSample) -> Storage {
+fn storage(broker: &BrokerSample) -> Option<Storage> {
     let percent = |(total, free): (u64, u64)| total.saturating_sub(free) as f64 * 100.0 / total.max(1) as f64;
     let used_percent = broker.full_disk.map(f64::from).or_else(|| broker.disk_total.zip(broker.disk_free).map(percent));
-    Storage { broker: broker.id, offline_dirs: broker.failed_dirs, used_percent }
+    let has_reported = broker.log_bytes.is_some() || used_percent.is_some() || broker.failed_dirs > 0;
+    has_reported.then_some(Storage { broker: broker.id, offline_dirs: broker.failed_dirs, used_percent })
 }
 
 /// Formats the message for a missing controller.
 pub fn no_controller(since: &Since) -> String {
-    rules::cluster::no_controller(&controller_outage(since)).cause
-}
-
-fn controller_outage(since: &Since) -> NoController {
-    let lacks_zookeeper = since.cause == Some(OutageCause::ZookeeperDown);
-    NoController { why: since.why.clone(), lacks_zookeeper, since: Some(format::since(since)) }
+    format!("no active controller {}", super::format::since(since))
 }
 
 /// Formats a set of brokers: `broker 3`, `brokers 1, 2` or `7 brokers`.
@@ -251,6 +226,7 @@ mod tests {
     use super::super::parts::{PartData, Poll};
     use super::super::samples::{GroupOffset, GroupSample, PartitionSample, TopicSample};
     use super::*;
+    use crate::status::{Status, Surveys};
 
     fn broker(id: i32, standing: BrokerStatus, since: i64) -> BrokerSample {
         let out = (standing != BrokerStatus::Serves).then(|| Since { at: since, ..Since::default() });
@@ -308,7 +284,8 @@ mod tests {
                 "broker 1 is fenced since 12:22:14Z: 1 replica unavailable > start broker 1, or restart it if it hangs",
             ]
         );
-        let lacks: Vec<String> = missing_data(&snapshot).into_iter().map(|lack| lack.next).collect();
+        let lacks: Vec<String> =
+            Status::of(&snapshot, Surveys::Optional).missing_data().map(|lack| lack.next.to_string()).collect();
         assert_eq!(
             lacks,
             ["logbus runbook lost-controller", "restart broker 2, or restore its network"],

@@ -188,7 +188,12 @@ impl Snapshot {
                 // Not every record is fetched on each poll. Keep the known timestamp, which cannot change.
                 let is_still_valid = |old: &Waiting| offset.committed == Some(old.committed) && old.written.is_some();
                 let before = offset.waiting.take().filter(is_still_valid);
-                offset.waiting = waiting.or(before);
+                offset.waiting = match (waiting, before) {
+                    (Some(new), Some(old)) if new.lacks_record => {
+                        Some(Waiting { written: old.written, lacks_record: false, ..new })
+                    }
+                    (new, old) => new.or(old),
+                };
             }
         }
     }

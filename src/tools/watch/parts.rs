@@ -265,7 +265,12 @@ impl PollStatus {
     }
 
     pub(crate) fn has(&self, caveat: Caveat) -> bool {
-        self.0.get(&Part::Groups).is_some_and(|known| known.caveats.contains(&caveat))
+        self.0.values().any(|known| known.caveats.contains(&caveat))
+    }
+
+    /// Adds a caveat until the next poll of a part.
+    pub(crate) fn add(&mut self, part: Part, caveat: Caveat) {
+        self.0.entry(part).or_default().caveats.push(caveat);
     }
 
     pub(crate) fn record(&mut self, polled: &Poll) {
@@ -305,11 +310,6 @@ impl PollStatus {
         let since = self.failing(Part::Brokers)?;
         let has_succeeded = |part| self.failing(part).is_none() && self.last(part).is_some_and(|last| last >= since.at);
         (!has_succeeded(Part::Partitions) && !has_succeeded(Part::Groups)).then_some(since)
-    }
-
-    /// Returns what the last responses of the parts that are always polled lack.
-    pub(crate) fn shortfalls(&self) -> impl Iterator<Item = &Shortfall> {
-        Part::ALL.into_iter().flat_map(|part| self.shortfalls_of(part))
     }
 
     /// Returns what the last response of a part lacks.

@@ -43,6 +43,11 @@ impl PollingClient {
         PollingClient { nearby: with_timeout(config, config.patience), distant: None, reference: reference.clone() }
     }
 
+    /// Uses a client as it is, with its connections and what it has learned about the brokers.
+    pub(crate) fn same(client: &Cluster) -> PollingClient {
+        PollingClient { nearby: client.clone(), distant: None, reference: client.clone() }
+    }
+
     /// Returns the client for the next request.
     pub(crate) fn current(&self) -> &Cluster {
         match &self.distant {

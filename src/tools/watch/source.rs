@@ -1,48 +1,44 @@
 //! Polls a live cluster through the same `ops` as every other frontend. Each part is polled separately, and parts share
 //! their results.
 
-use std::collections::{BTreeSet, HashMap};
+pub(crate) mod groups;
+mod single_run;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::caveat::Caveat;
+use self::groups::GroupPollers;
 use super::details::{self, DetailsRequest, DetailsResponse};
-use super::group_details::{GroupDetails, InfluencePoller};
-use super::group_listing::GroupListing;
-use super::hidden_groups::{self, HiddenGroups};
-use super::inventory::survey::SurveyPoller;
+use super::group_details::GroupDetails;
+use super::inventory::survey::{LastPolls, SurveyPoller};
 use super::inventory::{DiskTrends, Inventory, InventoryPoller};
 use super::open_transactions;
-use super::parts::{Brokers, ByPartition, Disk, Groups, Node, Part, PartData, Sizes};
+use super::parts::{Brokers, ByPartition, Disk, Node, Part, PartData, Sizes};
 use super::poller::{Source, now_ms};
 use super::polling_client::PollingClient;
-use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
+use super::samples::{BrokerStatus, PartitionSample, TopicSample};
 use super::search::{self, Progress, SearchRequest};
 use super::tiers::TierPoller;
-use super::uncommitted::UncommittedGroups;
-use super::waiting::WaitingPoller;
-use crate::parts::missing_from_broker;
 use logbus_client::shortfall::{self, Partial, Shortfall};
 use logbus_client::{BoxFuture, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
-use logbus_findings::declarations::{Listing, PolicyConfig, PolicyPoller};
+use logbus_findings::Thresholds;
 use logbus_findings::notices::Notices;
 use logbus_lag::Policy;
 use logbus_model::{SortRows as _, Uuid};
-use logbus_ops::batching::{PARTITIONS_PER_GROUP, batches};
+use logbus_ops::batching::batches;
 use logbus_ops::cluster::{self, Side};
 use logbus_ops::evidence::{Evidence, Missing};
-use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::in_sync::{self, AddingReplicas};
 use logbus_ops::load::LoadSource;
 use logbus_ops::reassign::progress;
 use logbus_ops::{Result, log_dirs, quorum};
 use logbus_reassignment::{PlanMeter, PlanStatus, Plans};
 use logbus_records::Decoder;
-use logbus_tasks::JoinSet;
 
 /// Refresh interval of `min.insync.replicas`, which rarely changes.
 const MIN_ISR_REFRESH: Duration = Duration::from_secs(60);
@@ -113,22 +109,13 @@ pub struct ClusterSource {
     /// A survey waits for a slow broker as long as `logbus health` does. It has its own connections, so that it neither
     /// delays an action nor measures one.
     survey_client: Cluster,
+    last_polls: LastPolls,
+    thresholds: Thresholds,
     metadata: Shared<Leaders>,
-    groups: Shared<GroupPositions>,
-    waiting: tokio::sync::Mutex<WaitingPoller>,
-    influences: tokio::sync::Mutex<InfluencePoller>,
-    group_details: Mutex<GroupDetails>,
+    groups: GroupPollers,
     unreachable_nodes: Mutex<UnreachableNodes>,
     adding_replicas: Mutex<AddingReplicas>,
     min_isr: Mutex<MinIsrCache>,
-    group_listing: GroupListing,
-    hidden_groups: tokio::sync::Mutex<HiddenGroups>,
-    uncommitted_groups: Mutex<UncommittedGroups>,
-    /// The epochs of the groups that were empty at the last poll.
-    empty_epochs: Mutex<HashMap<String, i32>>,
-    policy_poller: tokio::sync::Mutex<PolicyPoller>,
-    /// The result of its last poll.
-    lag_policy: Mutex<Policy>,
     inventory: tokio::sync::Mutex<InventoryPoller>,
     /// The topics that left the metadata since the last inventory.
     vanished_topics: Mutex<BTreeSet<String>>,
@@ -137,13 +124,6 @@ pub struct ClusterSource {
     plans: Mutex<PlanProgress>,
     connect: Vec<ConnectClient>,
     decoder: Arc<Decoder>,
-}
-
-/// The groups of the last poll, and the offsets of each.
-#[derive(Default)]
-struct GroupPositions {
-    groups: Vec<DescribedGroup>,
-    offsets: Vec<Vec<PartitionLag>>,
 }
 
 #[derive(Default)]
@@ -180,24 +160,21 @@ impl ClusterSource {
 
     fn with_client(cluster: &Cluster, new_client: fn(&Cluster) -> PollingClient) -> ClusterSource {
         let survey_client = Cluster::new(cluster.config().clone()).for_polling();
+        ClusterSource::with_clients(new_client(&survey_client), survey_client)
+    }
+
+    fn with_clients(client: PollingClient, survey_client: Cluster) -> ClusterSource {
         ClusterSource {
-            client: new_client(&survey_client),
+            client,
             survey_client,
+            last_polls: LastPolls::default(),
+            thresholds: Thresholds::default(),
             metadata: Shared::default(),
             plans: Mutex::default(),
-            groups: Shared::default(),
-            waiting: tokio::sync::Mutex::default(),
-            influences: tokio::sync::Mutex::default(),
-            group_details: Mutex::default(),
+            groups: GroupPollers::default(),
             unreachable_nodes: Mutex::default(),
             adding_replicas: Mutex::default(),
             min_isr: Mutex::default(),
-            group_listing: GroupListing::default(),
-            hidden_groups: tokio::sync::Mutex::default(),
-            uncommitted_groups: Mutex::default(),
-            empty_epochs: Mutex::default(),
-            policy_poller: tokio::sync::Mutex::default(),
-            lag_policy: Mutex::default(),
             inventory: tokio::sync::Mutex::default(),
             vanished_topics: Mutex::default(),
             disk_trends: Mutex::default(),
@@ -213,21 +190,16 @@ impl ClusterSource {
         ClusterSource { connect, ..self }
     }
 
-    /// Sets what the profile or the daemon's file says about groups.
+    /// Leaves the responses of its polls where a survey with the same principal finds them.
     #[must_use]
-    pub fn with_lag_policy(self, config: PolicyConfig) -> ClusterSource {
-        ClusterSource { policy_poller: PolicyPoller::new(config).into(), ..self }
+    pub fn with_last_polls(self, last_polls: LastPolls) -> ClusterSource {
+        ClusterSource { last_polls, ..self }
     }
 
-    /// Reads the groups' declarations now, even if their topic is newer than the last poll of the partitions.
-    pub async fn reload_lag_policy(&self) {
-        self.poll_lag_policy(Listing::Unknown).await;
-    }
-
-    async fn poll_lag_policy(&self, listing: Listing) {
-        let mut poller = self.policy_poller.lock().await;
-        let policy = poller.poll(self.cluster(), listing).await;
-        *self.lag_policy.lock() = policy;
+    /// Sets the thresholds, which decide what evidence its surveys need.
+    #[must_use]
+    pub fn with_thresholds(self, thresholds: Thresholds) -> ClusterSource {
+        ClusterSource { thresholds, ..self }
     }
 
     /// Sets the decoder for keys and values.
@@ -252,16 +224,13 @@ impl ClusterSource {
             Part::Ends | Part::Sizes | Part::Settings if self.metadata.get().await.is_none() => {
                 return Err("partition metadata is unavailable".to_owned());
             }
-            Part::Waiting if self.groups.get().await.is_none() => {
-                return Err("the group list is unavailable".to_owned());
-            }
             Part::Brokers => self.brokers().await.map(PartData::Brokers),
-            Part::Partitions => self.partitions().await.map(PartData::Partitions),
+            Part::Partitions => self.partitions(REASSIGNMENTS_TIMEOUT).await.map(PartData::Partitions),
             Part::Ends => self.offsets(OffsetAt::Latest).await.map(PartData::Ends),
             Part::Groups => self.groups().await.map(|groups| PartData::Groups(groups.report_to(&mut shortfalls))),
-            Part::Waiting => Ok(PartData::Waiting(self.waiting().await)),
+            Part::Waiting => Ok(PartData::Waiting(self.waiting().await.ok_or("the group list is unavailable")?)),
             Part::Sizes => self.sizes().await.map(|sizes| PartData::Sizes(sizes.report_to(&mut shortfalls))),
-            Part::Settings => Ok(PartData::Settings(self.min_isr().await)),
+            Part::Settings => Ok(PartData::Settings(self.min_isr().await.report_to(&mut shortfalls))),
             Part::Moves => self.moves().await.map(PartData::Moves),
             Part::Quorum => quorum::describe_soon(self.cluster(), Side::Brokers).await.map(PartData::Quorum),
             Part::Transactions => open_transactions::fetch(self.cluster())
@@ -269,10 +238,8 @@ impl ClusterSource {
                 .map(|open| PartData::Transactions(open.report_to(&mut shortfalls))),
         };
 
-        match part {
-            Part::Partitions if result.is_err() => self.metadata.fail(),
-            Part::Groups if result.is_err() => self.groups.fail(),
-            _ => {}
+        if part == Part::Partitions && result.is_err() {
+            self.metadata.fail();
         }
         result.map(|data| Partial::new(data, shortfalls)).map_err(|error| error.to_string())
     }
@@ -282,6 +249,11 @@ impl ClusterSource {
             tokio::join!(Evidence::gather_with_responders(self.cluster()), cluster::listed_brokers(self.cluster()));
         let ((mut evidence, responders), listed) = (evidence?, listed?);
         evidence.check_zookeeper(self.cluster()).await;
+        Ok(self.classify_brokers(evidence, &responders, listed))
+    }
+
+    fn classify_brokers(&self, evidence: Evidence, responders: &[i32], listed: cluster::Nodes) -> Brokers {
+        self.last_polls.set_nodes(&evidence, &listed);
 
         // The list may be older than the evidence, which leaves out a broker that was fenced meanwhile.
         let is_live = |id| responders.contains(&id) || evidence.silent().any(|silent| silent == id);
@@ -316,7 +288,7 @@ impl ClusterSource {
 
         let silent = response.nodes.iter().filter(|n| n.standing == BrokerStatus::Silent).map(|n| n.id).collect();
         *self.unreachable_nodes.lock() = UnreachableNodes { silent, controller: response.leaderless.is_some() };
-        Ok(response)
+        response
     }
 
     async fn moves(&self) -> Result<progress::Progress> {
@@ -328,9 +300,10 @@ impl ClusterSource {
         Ok(moving)
     }
 
-    async fn partitions(&self) -> Result<Vec<TopicSample>> {
+    async fn partitions(&self, reassignments_timeout: Duration) -> Result<Vec<TopicSample>> {
+        let requested_at = Instant::now();
         let metadata = self.cluster().metadata(Topics::All).await?;
-        let limit = self.cluster().extend_for_latency(REASSIGNMENTS_TIMEOUT);
+        let limit = self.cluster().extend_for_latency(reassignments_timeout);
         if !self.unreachable_nodes.lock().controller
             && let Ok(adding) = tokio::time::timeout(limit, in_sync::adding_replicas(self.cluster(), &metadata)).await
         {
@@ -345,28 +318,29 @@ impl ClusterSource {
             }
             adding.get(&(name.to_owned(), index)).cloned().unwrap_or_default()
         };
-        let partition = |name: &str, p: logbus_client::Partition| PartitionSample {
+        let partition = |name: &str, p: &logbus_client::Partition| PartitionSample {
             index: p.index,
             leader: (p.leader >= 0).then_some(p.leader),
             leader_epoch: p.leader_epoch,
-            replicas: p.replicas,
-            isr: p.isr,
+            replicas: p.replicas.clone(),
+            isr: p.isr.clone(),
             made: adding_to(name, p.index),
             ..PartitionSample::default()
         };
-        let topic = |t: logbus_client::Topic| TopicSample {
+        let topic = |t: &logbus_client::Topic| TopicSample {
             id: t.id,
             internal: t.internal,
             min_isr: None,
-            partitions: t.partitions.into_iter().map(|p| partition(&t.name, p)).collect(),
-            name: t.name,
+            partitions: t.partitions.iter().map(|p| partition(&t.name, p)).collect(),
+            name: t.name.clone(),
         };
 
         let leaders = Leaders::of(&metadata);
         let before = self.metadata.last().unwrap_or_default();
         let names = before.topics.iter().map(|(name, _)| name);
         let vanished: Vec<String> = names.filter(|name| !metadata.topics.contains_key(*name)).cloned().collect();
-        let topics = metadata.topics.into_values().map(topic).collect();
+        let topics = metadata.topics.values().map(topic).collect();
+        self.last_polls.set_metadata(metadata, requested_at);
         self.metadata.set(Arc::new(leaders));
         self.vanished_topics.lock().extend(vanished);
         Ok(topics)
@@ -390,141 +364,25 @@ impl ClusterSource {
         Ok(by_topic)
     }
 
-    async fn groups(&self) -> Result<Partial<Groups>> {
-        let listing = if self.metadata.last().is_some() { Listing::Cached } else { Listing::Unknown };
-        let (groups, ()) = tokio::join!(Box::pin(self.sample_groups()), self.poll_lag_policy(listing));
-        groups
-    }
-
-    async fn sample_groups(&self) -> Result<Partial<Groups>> {
-        let brokers = self.cluster().metadata(Topics::None).await?.brokers;
-        let (listed, unlisted) = self.group_listing.list(self.cluster()).await?.into_parts();
-        let mut shortfalls = Vec::from_iter(unlisted.into_iter().map(|each| missing_from_broker("groups", each)));
-        let told_by = brokers.into_keys().filter(|id| shortfalls.iter().all(|each| each.broker != Some(*id))).collect();
-
-        // Connect workers and schema registries also form groups, but consume nothing.
-        let is_reader =
-            |g: &groups::ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "share" | "streams" | "");
-        let readers: Vec<_> = listed.into_iter().filter(is_reader).collect();
-        let coordinators: HashMap<&str, i32> = readers.iter().map(|g| (g.group.as_str(), g.coordinator)).collect();
-        let name_only = |id: String, why: String| GroupSample {
-            coordinator: coordinators.get(id.as_str()).copied(),
-            id,
-            untold: Some(Since { why, ..Since::default() }),
-            ..GroupSample::default()
-        };
-
-        let mut described = Vec::new();
-        let mut samples = Vec::new();
-        let mut has_denied = false;
-        let responses = groups::describe_listed(self.cluster(), &readers).await?;
-        self.group_listing.retain(|group| responses.binary_search_by(|(name, _)| name.as_str().cmp(group)).is_ok());
-        for (name, response) in responses {
-            match response {
-                Ok(group) => described.push(group),
-                // Other people's groups are part of what a partial view leaves out.
-                Err(why) if why.kind() == ErrorKind::Denied => has_denied = true,
-                Err(why) => {
-                    self.group_listing.invalidate();
-                    samples.push(name_only(name, why.to_string()));
-                }
-            }
-        }
-
-        let mut results = Vec::with_capacity(described.len());
-        for batch in batches(&described, described.len() * PARTITIONS_PER_GROUP) {
-            results.extend(groups::offsets_of(self.cluster(), batch).await?);
-        }
-
-        let visited = self.visited_groups(&described);
-        let mut positions = GroupPositions::default();
-        for (group, result) in described.into_iter().zip(results) {
-            let mut rows = match result {
-                Ok(rows) => rows,
-                Err(why) => {
-                    samples.push(name_only(group.group, why.to_string()));
-                    continue;
-                }
-            };
-            let former_topics = self.uncommitted_groups.lock().update(&group.group, &rows);
-            if !former_topics.is_empty() && !group.is_share() {
-                rows = group.uncommitted_offsets(self.cluster(), &former_topics).await?;
-            }
-
-            let mut sample = sample(&group, &rows);
-            if visited.contains(&group.group) {
-                sample.members = 1;
-            }
-            samples.push(sample);
-            positions.groups.push(group);
-            positions.offsets.push(rows);
-        }
-        samples.sort_rows_by(|a, b| a.id.cmp(&b.id));
-        self.group_details.lock().set_members(&positions.groups);
-        self.groups.set(Arc::new(positions));
-        self.uncommitted_groups.lock().retain(|id| samples.binary_search_by(|group| group.id.as_str().cmp(id)).is_ok());
-
-        let mut caveats = Caveat::all_of(self.cluster()).await?;
-        if has_denied || self.min_isr.lock().known.values().any(|min_isr| *min_isr == 0) {
-            caveats.push(Caveat::PartialView);
-        }
-
-        // While a broker does not respond, its groups are missing for that reason, and describing them would wait.
-        let ids: Vec<&str> = samples.iter().map(|group| group.id.as_str()).collect();
-        let visible = shortfalls.is_empty().then_some(ids.as_slice());
-        let policy = self.lag_policy();
-        if self.hidden_groups.lock().await.update(self.cluster(), visible, &policy).await? {
-            shortfalls.push(hidden_groups::shortfall());
-        }
-        Ok(Partial::new(Groups { groups: samples, told_by, caveats }, shortfalls))
-    }
-
-    /// Returns the groups whose member joined and left between two polls. That member counts at the second poll, because a
-    /// crash loop in the consumer protocol is too quick for any poll to see.
-    fn visited_groups(&self, groups: &[DescribedGroup]) -> BTreeSet<String> {
-        let empty = groups.iter().filter(|group| group.members.is_empty());
-        let epochs = empty.filter_map(|group| Some((group.group.clone(), group.group_epoch?)));
-        let mut known = self.empty_epochs.lock();
-        let before = std::mem::replace(&mut *known, epochs.collect());
-        before.into_iter().filter(|(id, epoch)| known.get(id) > Some(epoch)).map(|(id, _)| id).collect()
-    }
-
-    async fn waiting(&self) -> HashMap<String, ByPartition<Waiting>> {
-        let known = self.groups.get().await.unwrap_or_default();
-        // The first poll of the declarations may still be running.
-        drop(self.policy_poller.lock().await);
-        let policy = self.lag_policy();
-
-        let mut poller = self.waiting.lock().await;
-        let waiting = poller.poll(self.cluster(), &known.groups, &known.offsets, &policy).await;
-        self.uncommitted_groups.lock().extend(poller.take_found_topics());
-
-        // The requests would wait for the brokers that do not respond.
-        if self.unreachable_nodes.lock().silent.is_empty() {
-            let mut poller = self.influences.lock().await;
-            if let Some(fetched) = poller.poll(self.cluster(), &known.groups, &known.offsets, &waiting, &policy).await {
-                self.group_details.lock().set_influences(fetched);
-            }
-        }
-        waiting
-    }
-
     async fn sizes(&self) -> Result<Partial<Sizes>> {
+        let (starts, sizes) = tokio::join!(self.offsets(OffsetAt::Earliest), self.log_dirs());
+        let (sizes, shortfalls) = sizes.into_parts();
+        Ok(Partial::new(Sizes { starts: starts?, ..sizes }, shortfalls))
+    }
+
+    /// Fetches the sizes without the start offsets.
+    async fn log_dirs(&self) -> Partial<Sizes> {
         let metadata = self.metadata.get().await.unwrap_or_default();
         let unreachable = self.unreachable_nodes.lock().clone();
-        let mut tasks = JoinSet::new();
-        for id in metadata.brokers.iter().copied().filter(|id| !unreachable.silent.contains(id)) {
-            let cluster = self.cluster().clone();
-            tasks.spawn(async move { log_dirs::describe(&cluster, &[id]).await });
-        }
-        let (starts, directories) = tokio::join!(self.offsets(OffsetAt::Earliest), tasks.join_all());
+        let brokers = Vec::from_iter(metadata.brokers.iter().copied().filter(|id| !unreachable.silent.contains(id)));
+        let directories = log_dirs::describe(self.cluster(), &brokers).await;
 
-        let mut response = Sizes { starts: starts?, ..Sizes::default() };
+        let mut response = Sizes::default();
         let mut shortfalls = Vec::new();
-        for (id, reply) in directories.into_iter().flatten() {
+        for (&id, reply) in &directories {
             match reply {
                 Ok(dirs) => {
-                    self.disk_trends.lock().push(id, &dirs, now_ms());
+                    self.disk_trends.lock().push(id, dirs, now_ms());
                     add_log_dirs(&mut response, id, dirs);
                 }
                 // No retry will bring the sizes. After a denial, the view is marked as partial.
@@ -536,12 +394,12 @@ impl ClusterSource {
             }
         }
 
-        shortfalls.sort_rows_by_key(|shortfall| shortfall.broker);
-        Ok(Partial::new(response, shortfalls))
+        self.last_polls.set_log_dirs(directories);
+        Partial::new(response, shortfalls)
     }
 
     /// Fetches `min.insync.replicas` for new topics, and periodically for all topics.
-    async fn min_isr(&self) -> HashMap<String, usize> {
+    async fn min_isr(&self) -> Partial<HashMap<String, usize>> {
         let metadata = self.metadata.get().await.unwrap_or_default();
         let wanted: Vec<&str> = {
             let mut settings = self.min_isr.lock();
@@ -552,39 +410,24 @@ impl ClusterSource {
             names.filter(|name| !settings.known.contains_key(*name)).collect()
         };
 
-        // Without permission to read configs, only this value is missing, so the poll does not fail.
-        let found = in_sync::min_isrs(self.cluster(), &wanted).await.unwrap_or_default();
-        self.min_isr.lock().known.extend(found.into_iter().map(|(topic, min_isr)| (topic, min_isr.unwrap_or(0))));
-        let settings = self.min_isr.lock();
-        settings.known.iter().filter(|(_, min)| **min > 0).map(|(name, min)| (name.clone(), *min)).collect()
+        // Only this value is missing after an error, so the poll does not fail.
+        let mut shortfalls = Vec::new();
+        let found = in_sync::min_isrs(self.cluster(), &wanted).await.unwrap_or_else(|why| {
+            if !matches!(why.kind(), ErrorKind::Denied | ErrorKind::Unsupported) {
+                shortfalls.push(Shortfall::new(shortfall::Part::Topics, format!("min.insync.replicas: {why}"), ""));
+            }
+            BTreeMap::new()
+        });
+
+        let mut settings = self.min_isr.lock();
+        settings.known.extend(found.into_iter().map(|(topic, min_isr)| (topic, min_isr.unwrap_or(0))));
+        self.last_polls.set_min_isr(&settings.known);
+        let readable = settings.known.iter().filter(|(_, min)| **min > 0);
+        Partial::new(readable.map(|(name, min)| (name.clone(), *min)).collect(), shortfalls)
     }
 }
 
-fn sample(group: &DescribedGroup, rows: &[PartitionLag]) -> GroupSample {
-    let offset = |p: &PartitionLag| GroupOffset {
-        topic: p.topic.clone(),
-        partition: p.partition,
-        committed: p.committed,
-        start: p.start,
-        end: p.end,
-        lag: p.lag.and_then(|lag| u64::try_from(lag).ok()),
-        waiting: None,
-        member: p.member,
-        client_id: p.member.and_then(|i| group.members.get(i)).map(|m| m.client_id.clone()),
-        untold: p.reason(),
-    };
-    GroupSample {
-        id: group.group.clone(),
-        state: group.state.clone(),
-        kind: group.kind.to_lowercase(),
-        coordinator: Some(group.coordinator),
-        members: group.members.len(),
-        offsets: rows.iter().map(offset).collect(),
-        untold: None,
-    }
-}
-
-fn add_log_dirs(sizes: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescription>) {
+fn add_log_dirs(sizes: &mut Sizes, id: i32, dirs: &[log_dirs::LogDirDescription]) {
     let bytes = |n: i64| u64::try_from(n).unwrap_or(0);
     // If a broker does not report disk sizes, they are unknown, not zero.
     let sum = |pick: fn(&log_dirs::LogDirDescription) -> Option<i64>| {
@@ -593,25 +436,29 @@ fn add_log_dirs(sizes: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescriptio
     let mut disk = Disk {
         total: sum(|d| d.total_bytes),
         free: sum(|d| d.usable_bytes),
-        full: log_dirs::full_disk(&dirs),
+        full: log_dirs::full_disk(dirs),
         failed_dirs: dirs.iter().filter(|d| !d.error.is_ok()).count(),
         logs: 0,
     };
-    for replica in dirs.into_iter().flat_map(|d| d.replicas).filter(|r| !r.is_future) {
+    for replica in dirs.iter().flat_map(|d| &d.replicas).filter(|r| !r.is_future) {
         disk.logs += bytes(replica.size);
-        let replicas = sizes.replicas.entry(replica.topic).or_default().entry(replica.partition).or_default();
-        replicas.push((id, bytes(replica.size)));
+        // Most replicas belong to a topic that is already there, and need no copy of its name.
+        let of_topic = match sizes.replicas.get_mut(&replica.topic) {
+            Some(known) => known,
+            None => sizes.replicas.entry(replica.topic.clone()).or_default(),
+        };
+        of_topic.entry(replica.partition).or_default().push((id, bytes(replica.size)));
     }
     sizes.disks.insert(id, disk);
 }
 
 impl Source for ClusterSource {
     fn lag_policy(&self) -> Policy {
-        self.lag_policy.lock().clone()
+        self.groups.lag_policy()
     }
 
     fn group_details(&self) -> GroupDetails {
-        self.group_details.lock().clone()
+        self.groups.details()
     }
 
     fn load_source(&self) -> Option<LoadSource> {
@@ -623,7 +470,7 @@ impl Source for ClusterSource {
     }
 
     fn survey_poller(&self) -> Option<SurveyPoller> {
-        Some(SurveyPoller::new(self.survey_client.clone()))
+        Some(SurveyPoller::new(self.survey_client.clone(), self.last_polls.clone()).with_thresholds(self.thresholds))
     }
 
     fn plans(&self) -> PlanStatus {
@@ -658,7 +505,7 @@ impl Source for ClusterSource {
         boxed(async move {
             let metadata = self.metadata.last()?;
             let silent = self.unreachable_nodes.lock().silent.clone();
-            Some(Arc::new(logbus_findings::fetch_notices(self.cluster(), &metadata.brokers, silent).await))
+            Some(Arc::new(crate::notices::fetch(self.cluster(), &metadata.brokers, silent).await))
         })
     }
 

@@ -1,16 +1,11 @@
 //! The overall level of a polled cluster, which `top`, the console and the cluster's document show.
 
-use super::connect;
-use super::findings::{MissingData, broker_poll_warnings, snapshot};
-use super::inventory::survey;
-use super::merge::find_group;
-use super::partition::Trust;
+use super::findings::snapshot;
+use super::gaps;
 use super::parts::Part;
 use super::rows::{GroupRow, group_row};
 use super::snapshot::ClusterSnapshot;
-use super::verdict::GroupStatus;
-use logbus_findings::{Finding, GroupVerdict, Overall, Unknown, UnknownKind};
-use logbus_ops::health::Level;
+use logbus_findings::{CheckId, Finding, GroupVerdict, Overall, Unknown, UnknownKind};
 
 /// The parts that must be fresh before a cluster counts as healthy.
 pub const ESSENTIAL_PARTS: [Part; 4] = [Part::Brokers, Part::Partitions, Part::Groups, Part::Sizes];
@@ -34,69 +29,41 @@ pub struct Status {
 }
 
 impl Status {
-    /// Evaluates a cluster. With the rows, only the groups that are not known to be healthy are evaluated again.
-    pub fn of(cluster: &ClusterSnapshot, groups: &[GroupRow], surveys: Surveys) -> Status {
-        let trust = Trust::of(cluster);
-        let notable = groups.iter().filter(|row| row.verdict.doing >= GroupStatus::NotKnown);
-        let notable = notable.filter_map(|row| find_group(&cluster.snapshot.groups, &row.id));
-        let verdicts = notable.map(|group| cluster.verdict_with(group, &trust)).collect();
-        Status::of_verdicts(cluster, &trust, verdicts, surveys)
+    /// Evaluates a cluster.
+    pub fn of(cluster: &ClusterSnapshot, surveys: Surveys) -> Status {
+        Status::of_verdicts(cluster, cluster.group_verdicts().collect(), surveys)
     }
 
     /// Evaluates a cluster and returns the rows of its groups too. Each group is evaluated only once.
     pub fn with_group_rows(cluster: &ClusterSnapshot, surveys: Surveys) -> (Status, Vec<GroupRow>) {
-        let trust = Trust::of(cluster);
-        let mut rows = Vec::with_capacity(cluster.snapshot.groups.len());
-        let mut notable = Vec::new();
+        let verdicts = Vec::from_iter(cluster.group_verdicts());
+        let groups = cluster.snapshot.groups.iter().zip(&verdicts);
+        let rows = groups.map(|(group, verdict)| group_row(cluster, group, verdict.clone())).collect();
+        (Status::of_verdicts(cluster, verdicts, surveys), rows)
+    }
 
-        for group in &cluster.snapshot.groups {
-            let verdict = cluster.verdict_with(group, &trust);
-            if verdict.level() != Level::Ok {
-                notable.push(verdict.clone());
-            }
-            rows.push(group_row(cluster, group, verdict));
+    fn of_verdicts(cluster: &ClusterSnapshot, verdicts: Vec<GroupVerdict>, surveys: Surveys) -> Status {
+        let mut evaluation = snapshot(cluster, verdicts).evaluate();
+        if surveys == Surveys::Optional {
+            evaluation.unknown.retain(|unknown| unknown.text != gaps::NO_SURVEY);
         }
-        (Status::of_verdicts(cluster, &trust, notable, surveys), rows)
+        Status { overall: evaluation.overall(false), findings: evaluation.findings }
     }
 
-    /// `verdicts` are those of the groups that are not known to be healthy.
-    fn of_verdicts(cluster: &ClusterSnapshot, trust: &Trust, verdicts: Vec<GroupVerdict>, surveys: Surveys) -> Status {
-        let input = snapshot(cluster, verdicts);
-        let findings = input.findings();
-
-        let unknown = lacking_polls(cluster, &findings, surveys);
-        // Stale metadata makes every group unknown, and is a reason of its own.
-        let verdicts = if trust.is_vouched { &input.groups.verdicts[..] } else { &[] };
-        let overall = Overall::of_polls(&findings, verdicts, input.survey.as_deref(), unknown);
-        Status { findings, overall }
+    /// Returns the errors that leave the data incomplete, other than an outage and its effects.
+    pub fn errors(&self) -> impl Iterator<Item = &Unknown> {
+        let has_outage = self.findings.iter().any(Finding::hides_data);
+        let is_effect = move |error: &Unknown| match error.check {
+            None => error.text == gaps::OUTAGE,
+            Some(check) => has_outage && check != CheckId::Connectors,
+        };
+        self.overall.unknown_of(UnknownKind::Error).filter(move |error| !is_effect(error))
     }
 
-    /// Returns the data that is missing because of an error.
-    pub fn missing_data(&self) -> Vec<MissingData> {
-        let errors = self.overall.unknown_of(UnknownKind::Error);
-        errors.map(|error| MissingData { text: error.text.clone(), next: error.next.clone() }).collect()
+    /// Returns every reason why the data is incomplete: the outages, and then the other errors.
+    pub fn missing_data(&self) -> impl Iterator<Item = Unknown> {
+        let outages = self.findings.iter().filter(|finding| finding.hides_data());
+        let outages = outages.map(|outage| Unknown::error(outage.to_string()).with_next(outage.next.clone()));
+        outages.chain(self.errors().cloned())
     }
-}
-
-/// Returns what the polls lack.
-fn lacking_polls(cluster: &ClusterSnapshot, findings: &[Finding], surveys: Surveys) -> Vec<Unknown> {
-    let error = |text, next| Unknown { next, ..Unknown::new(UnknownKind::Error, text) };
-    let outages = findings.iter().filter(|finding| finding.hides_data());
-    let mut unknown = Vec::from_iter(outages.map(|outage| error(outage.to_string(), outage.next.clone())));
-    unknown.extend(broker_poll_warnings(cluster).into_iter().map(|text| Unknown::new(UnknownKind::Error, text)));
-    unknown.extend(connect::missing_data(cluster).into_iter().map(|missing| error(missing.text, missing.next)));
-
-    if cluster.seen.unreachable_since().is_none() {
-        let is_late = |part: &Part| !cluster.is_fresh(*part) && cluster.seen.failing(*part).is_none();
-        let mut awaited = Vec::from_iter(ESSENTIAL_PARTS.into_iter().filter(is_late).map(Part::name));
-        if surveys == Surveys::Required && survey::current(cluster).is_none() && unknown.is_empty() {
-            awaited.push("the health checks");
-        }
-        unknown.extend(awaited.iter().map(|name| Unknown::new(UnknownKind::Pending, format!("waiting for {name}"))));
-    }
-
-    if cluster.is_partial_view() {
-        unknown.push(Unknown::new(UnknownKind::Hidden, "a part of the cluster is hidden"));
-    }
-    unknown
 }

@@ -9,7 +9,6 @@ use super::parts::Part;
 use super::snapshot::ClusterSnapshot;
 use logbus_client::Cluster;
 use logbus_findings::snapshot::TierFacts;
-use logbus_findings::uploads;
 use logbus_model::CollectRows;
 use logbus_ops::tiering::{self, Discovery, METADATA_TOPIC, PartitionTiers, TierSize, TieredTopic, Tiers};
 
@@ -97,28 +96,12 @@ impl ClusterSnapshot {
             || find_topic(&self.snapshot.topics, METADATA_TOPIC).is_some()
     }
 
-    /// Returns whether the lack of a finding about uploads is evidence.
-    pub fn are_uploads_known(&self) -> bool {
-        // One topic with hidden configs must not keep an alert about the others open.
-        let has_topics = |tiers: &Tiers| !tiers.is_incomplete || !tiers.topics.is_empty();
-        self.current_tiers().is_some_and(|tiers| has_topics(tiers) && uploads::unknown(tiers).is_none())
-    }
-
     pub(super) fn tier_facts(&self) -> TierFacts {
+        let error = self.history.single_run.as_ref().and_then(|run| run.tiers_error.clone());
         TierFacts {
             is_in_use: self.uses_tiered_storage(),
             last: self.history.tiers.clone(),
-            unknown: self.current_tiers().is_none().then(|| "not polled recently".to_owned()),
-        }
-    }
-
-    /// Describes the uploads that cannot be verified.
-    pub(super) fn uploads_missing(&self) -> Option<String> {
-        match self.tiers() {
-            Some(tiers) => uploads::unknown(tiers),
-            None => {
-                self.uses_tiered_storage().then(|| "the uploads of tiered topics have not been polled yet".to_owned())
-            }
+            unknown: error.or_else(|| self.current_tiers().is_none().then(|| "not polled recently".to_owned())),
         }
     }
 }

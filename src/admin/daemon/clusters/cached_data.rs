@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
+use super::ClusterConfig;
 use super::evidence::EvidenceCache;
 use super::monitor::Monitor;
 use super::recently_used::RecentlyUsed;
@@ -38,9 +39,9 @@ impl CachedData {
     pub(super) fn new(
         client: Cluster,
         connect: Option<Result<ConnectClusters, String>>,
-        policy: &logbus_findings::declarations::PolicyConfig,
+        config: &ClusterConfig,
     ) -> CachedData {
-        let monitor = Monitor::new(&client, connect, policy);
+        let monitor = Monitor::new(&client, connect, config);
         CachedData::with_monitor(client, monitor)
     }
 

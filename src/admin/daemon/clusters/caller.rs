@@ -42,7 +42,7 @@ impl Callers {
             evicted.monitor.stop();
         }
 
-        let data = Arc::new(CachedData::new(user.connect(config)?, None, &config.lag_policy));
+        let data = Arc::new(CachedData::new(user.connect(config)?, None, config));
         all.insert(key, Arc::clone(&data));
         Ok(data)
     }

@@ -1,4 +1,4 @@
-//! Refreshes a cluster's costly facts while they are wanted, and keeps the checks as of the last refresh.
+//! Refreshes a cluster's costly facts while they are wanted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,10 +9,9 @@ use tokio::time::{Instant, timeout};
 
 use logbus_client::Cluster;
 use logbus_findings::probe::Probing;
-use logbus_findings::{Check, CheckId};
 use logbus_tasks::JoinSet;
 use logbus_watch::ClusterSnapshot;
-use logbus_watch::inventory::survey::{self, SurveyPoller};
+use logbus_watch::inventory::survey::{self, LastPolls, SurveyPoller};
 use logbus_watch::parts::Part;
 use logbus_watch::poller::now_ms;
 
@@ -28,8 +27,8 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct HealthReport {
     /// When the run ended, in milliseconds since the epoch.
     pub(crate) at: i64,
-    /// The checks, worst first, or the reason why they could not run.
-    pub(crate) checks: Result<Vec<Check>, String>,
+    /// The reason why the checks could not run.
+    pub(crate) error: Option<String>,
     /// When the next result is overdue.
     expires_ms: i64,
 }
@@ -42,6 +41,7 @@ pub(crate) struct HealthChecks {
 
 struct Shared {
     client: Cluster,
+    last_polls: LastPolls,
     report: Mutex<Option<Arc<HealthReport>>>,
     demand: Mutex<Demand>,
     probing: Mutex<Probing>,
@@ -57,9 +57,20 @@ enum Demand {
 impl HealthChecks {
     pub(super) fn new(client: Cluster) -> HealthChecks {
         let demand = Mutex::new(Demand::Until(Instant::now()));
-        let shared =
-            Shared { client, report: Mutex::default(), demand, probing: Mutex::default(), turn: Arc::default() };
+        let shared = Shared {
+            client,
+            last_polls: LastPolls::default(),
+            report: Mutex::default(),
+            demand,
+            probing: Mutex::default(),
+            turn: Arc::default(),
+        };
         HealthChecks { shared: Arc::new(shared), task: Mutex::default() }
+    }
+
+    /// Returns the place where the monitor's polls leave their responses for the checks.
+    pub(super) fn last_polls(&self) -> LastPolls {
+        self.shared.last_polls.clone()
     }
 
     /// Waits briefly for the current run or poll to finish, and returns a guard that delays the next one.
@@ -118,7 +129,9 @@ impl Shared {
         let _ = timeout(TURN_TIMEOUT, snapshots.subscribe().wait_for(is_polled)).await;
 
         let probing = self.probing.lock().clone();
-        let mut poller = SurveyPoller::new(self.client.clone()).with_probing(probing);
+        let thresholds = snapshots.borrow().thresholds();
+        let poller = SurveyPoller::new(self.client.clone(), self.last_polls.clone());
+        let mut poller = poller.with_thresholds(thresholds).with_probing(probing);
         while self.is_wanted() {
             let turn = timeout(TURN_TIMEOUT, self.turn.lock()).await;
             let before = survey::polled_problems(&snapshots.borrow());
@@ -126,21 +139,13 @@ impl Shared {
             drop(turn);
 
             let expires_ms = result.expires_ms;
-            let error = result.error.clone();
+            let error = result.collected.as_ref().err().cloned();
             // Views do not get this result. Each takes its own surveys, with a client that has its grants.
-            snapshots.send_modify(|snapshot| survey::apply(snapshot, result));
-            let checks = error.map_or_else(|| Ok(checks(&snapshots.borrow())), Err);
-            let has_failed = checks.is_err();
-            *self.report.lock() = Some(Arc::new(HealthReport { at: now_ms(), checks, expires_ms }));
+            snapshots.send_modify(|snapshot| snapshot.take_survey(result));
+            let has_failed = error.is_some();
+            *self.report.lock() = Some(Arc::new(HealthReport { at: now_ms(), error, expires_ms }));
 
             poller.pause(|| has_failed || survey::polled_problems(&snapshots.borrow()) != before).await;
         }
     }
-}
-
-/// Returns the checks other than that of the connectors, which readers evaluate from the latest poll.
-fn checks(snapshot: &ClusterSnapshot) -> Vec<Check> {
-    let mut checks = survey::evaluate(snapshot).checks;
-    checks.retain(|check| check.id != CheckId::Connectors);
-    checks
 }

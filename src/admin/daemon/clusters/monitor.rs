@@ -14,9 +14,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use self::views::View;
-use super::Polling;
 use super::health::{HealthChecks, LARGE_CLUSTER};
-use super::monitoring_client;
+use super::{ClusterConfig, Polling, monitoring_client};
 use logbus_client::Cluster;
 use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_findings::declarations::PolicyConfig;
@@ -95,15 +94,16 @@ impl Monitor {
     pub(super) fn new(
         client: &Cluster,
         connect: Option<Result<ConnectClusters, String>>,
-        policy: &PolicyConfig,
+        config: &ClusterConfig,
     ) -> Arc<Monitor> {
         let mut snapshot = ClusterSnapshot::default();
+        snapshot.set_thresholds(config.thresholds);
         for client in connect.iter().flat_map(connect_clients) {
             snapshot.expect_connect_cluster(client.as_ref().ok().and_then(ConnectClient::cluster));
         }
         Arc::new(Monitor {
             connect,
-            lag_policy: policy.clone(),
+            lag_policy: config.lag_policy.clone(),
             ..Monitor::idle(monitoring_client::of(client), snapshot)
         })
     }
@@ -180,6 +180,11 @@ impl Monitor {
         self.publish(SavedGroups(saved), |snapshot, saved| {
             snapshot.history.commit_rhythms_mut().restore(saved.0, now_ms());
         });
+    }
+
+    /// Opens the findings of the alerts that an earlier run has stored. Views do not get them, because they are text.
+    pub(super) fn restore_findings(&self, findings: Vec<logbus_findings::Finding>) {
+        self.snapshot.send_modify(|snapshot| snapshot.restore_findings(findings));
     }
 
     pub(super) fn set_connectors(&self, state: Option<connect::ConnectState>) {
@@ -275,7 +280,8 @@ impl Monitor {
         if let Some(source) = &state.source {
             return Arc::clone(source);
         }
-        let source = Arc::new(ClusterSource::new(&self.client).with_lag_policy(self.lag_policy.clone()));
+        let source = ClusterSource::new(&self.client).with_lag_policy(self.lag_policy.clone());
+        let source = Arc::new(source.with_last_polls(self.health.last_polls()));
         state.source = Some(Arc::clone(&source));
         for part in Part::ALL {
             state.tasks.spawn(poll_part(Schedule::new(self, part), Arc::clone(&source)));

@@ -10,23 +10,19 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Resource};
+use crate::Daemon;
 use crate::clusters::Caller;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
-use crate::{Daemon, Polling};
 use logbus_client::Topics;
-use logbus_findings::connectors::health::Outage;
-use logbus_findings::group_lag::Reach;
-use logbus_findings::snapshot::ConnectFacts;
-use logbus_findings::survey::LatencyLimit;
-use logbus_findings::{Check, CheckId, Groups, Kind, Options, Sample};
+use logbus_findings::{Check, CheckId, LatencyLimit, Reach, Thresholds};
 use logbus_ops::evidence::Evidence;
-use logbus_ops::health::{Level, Limits};
+use logbus_ops::health::Level;
 use logbus_watch::ClusterSnapshot;
+use logbus_watch::diagnosis::{Request, diagnose_from};
 use logbus_watch::document::Finding;
-use logbus_watch::inventory::survey::full_snapshot;
-use logbus_watch::parts::Part;
+use logbus_watch::poller::now_ms;
 
 /// Timeout of the readiness check. Orchestrators probe every few seconds and time out after one to five.
 const READY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -116,7 +112,7 @@ impl From<Check> for HealthCheck {
             value: check.value,
             limit: check.limit,
             detail: check.detail,
-            next: check.next,
+            next: check.next.map(|next| next.to_string()),
         }
     }
 }
@@ -130,7 +126,7 @@ const fn level_name(level: Level) -> &'static str {
     }
 }
 
-/// Overrides for the default thresholds of `logbus health`.
+/// Overrides for the daemon's thresholds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[cfg_attr(test, into_params(parameter_in = Query))]
@@ -147,26 +143,25 @@ pub(crate) struct LimitsQuery {
 }
 
 impl LimitsQuery {
-    fn limits(self) -> ApiResult<Limits> {
-        let defaults = Limits::default();
+    fn apply_to(self, mut thresholds: Thresholds) -> ApiResult<Thresholds> {
         let all = [self.lag, self.p99_ms, self.disk_percent];
         if let Some(limit) = all.into_iter().flatten().find(|limit| *limit < 0) {
             return Err(Problem::bad_request(format!("invalid threshold {limit}: must be 0 or greater")));
         }
-        Ok(Limits {
-            lag: self.lag.map_or(defaults.lag, |lag| u64::from(lag.unsigned_abs())),
-            p99_ms: self.p99_ms.map_or(defaults.p99_ms, f64::from),
-            disk_percent: self.disk_percent.map_or(defaults.disk_percent, f64::from),
-            ..defaults
-        })
-    }
-}
 
-/// Returns whether the verdicts that the console and the alerts have are current.
-fn has_current_groups(snapshot: &ClusterSnapshot) -> bool {
-    [Part::Groups, Part::Waiting]
-        .into_iter()
-        .all(|part| snapshot.is_fresh(part) && snapshot.seen.failing(part).is_none())
+        if let Some(lag) = self.lag {
+            thresholds.limits.lag = u64::from(lag.unsigned_abs());
+            thresholds.lag_reach = Reach::All;
+        }
+        if let Some(p99_ms) = self.p99_ms {
+            thresholds.limits.p99_ms = f64::from(p99_ms);
+            thresholds.latency_limit = LatencyLimit::Chosen;
+        }
+        if let Some(percent) = self.disk_percent {
+            thresholds.limits.disk_percent = f64::from(percent);
+        }
+        Ok(thresholds)
+    }
 }
 
 /// Runs the cluster health checks.
@@ -180,39 +175,29 @@ pub(crate) async fn check_health(
     limits: Result<Query<LimitsQuery>, QueryRejection>,
 ) -> ApiResult<Json<Resource<ClusterHealth>>> {
     let (Path(path), Query(limits)) = (path?, limits?);
-    let lag_reach = if limits.lag.is_some() { Reach::All } else { Reach::Default };
-    let latency_limit = if limits.p99_ms.is_some() { LatencyLimit::Chosen } else { LatencyLimit::Default };
-    let limits = limits.limits()?;
+    let thresholds = limits.apply_to(state.managed.config.thresholds)?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    let is_polled = state.managed.config.polling == Polling::Continuous;
-    let (mut polled, is_current) = state.data.monitor.read(|all| (full_snapshot(all), has_current_groups(all)));
-    // The poller has watched the groups for longer than a sample would.
-    let uses_polled_groups = is_polled && is_current;
-    let groups = if uses_polled_groups { Groups::Skip } else { Groups::Measure };
-    let policy = state.managed.config.lag_policy.clone();
-    let probing = state.data.monitor.health.probing();
-    let options = Options { limits, latency_limit, lag_reach, policy, groups, probing, ..Options::default() };
-    let connect = state.connect_clusters().await;
-    let client = connect.clone().unwrap_or_default().map(|client| client.with_timeout(CONNECT_TIMEOUT));
-    let mut sample = Box::pin(Sample::take(&state.cluster.for_polling(), client.as_ref(), &options)).await?;
+    let mut polled = state.data.monitor.read(ClusterSnapshot::clone);
+    polled.set_connectors(None);
+    let connect = state.connect_clusters().await.unwrap_or_else(|why| {
+        polled.take_connectors(None, Err(why), now_ms());
+        None
+    });
 
-    let snapshot = &mut sample.snapshot;
-    snapshot.rewinds = polled.rewinds;
-    if uses_polled_groups {
-        polled.forecasts.retain(|finding| finding.id.kind == Kind::UnreadExpiring);
-        snapshot.forecasts = polled.forecasts;
-        snapshot.groups = polled.groups;
-    }
-    if let Err(why) = connect {
-        snapshot.connect = Some(ConnectFacts::new([], vec![Outage { connect_cluster: None, why }]));
-    }
+    let request = Request {
+        thresholds,
+        policy: state.managed.config.lag_policy.clone(),
+        probing: state.data.monitor.health.probing(),
+        connect: connect.map(|clusters| clusters.with_timeout(CONNECT_TIMEOUT)),
+        ..Request::default()
+    };
+    let evaluation = diagnose_from(&state.cluster, &request, polled).await?.evaluation;
 
-    let report = sample.report();
     let data = ClusterHealth {
         cluster_id: cluster_id_of(&path).to_owned(),
-        level: level_name(report.overall(false).level),
-        checks: report.checks.into_iter().map(HealthCheck::from).collect(),
-        findings: report.findings.into_iter().map(Finding::of).collect(),
+        level: level_name(evaluation.overall(false).level),
+        checks: evaluation.checks.into_iter().map(HealthCheck::from).collect(),
+        findings: evaluation.findings.into_iter().map(Finding::of).collect(),
     };
     Ok(Json(Resource::new("KafkaClusterHealth", &cluster.join("health"), data)))
 }

@@ -13,13 +13,14 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::patterns;
 use crate::table::Table;
+use crate::thresholds::ThresholdArgs;
 use logbus_cli_common::terminal::{line_for_err, supports_progress_bar};
 use logbus_client::Cluster;
-use logbus_findings::HealthPoller;
-use logbus_findings::declarations::PolicyConfig;
-use logbus_findings::wait::{self, Condition};
+use logbus_findings::Thresholds;
 use logbus_ops::OpsError;
 use logbus_runbooks::restart::{Failure, Status, Witness};
+use logbus_watch::diagnosis::Request;
+use logbus_watch::wait::{self, Condition, HealthPoller};
 
 /// Wait for a condition; exit code 5 on timeout
 #[derive(Debug, clap::Args)]
@@ -62,6 +63,8 @@ pub(crate) struct Args {
     /// Print nothing on success
     #[arg(short, long)]
     quiet: bool,
+    #[command(flatten)]
+    thresholds: ThresholdArgs,
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
@@ -202,13 +205,20 @@ impl Args {
             return Err(error.with_hint("remove it, or use --until healthy"));
         }
 
+        let thresholds = self.thresholds.thresholds();
+        if thresholds != Thresholds::default() && condition != Condition::Healthy {
+            let error = CliError::usage(format!("limits do not apply to condition {}", self.until));
+            return Err(error.with_hint("remove them, or use --until healthy"));
+        }
         self.output.validate(&(), |_, _| self.result(Duration::ZERO, None).table())?;
 
         let cluster = self.connect.cluster()?;
         let checks_groups = condition == Condition::Healthy && !self.cluster_only;
         let policy = if checks_groups { self.connect.lag_policy_with_connect()? } else { self.connect.lag_policy()? };
+        let request = Request { thresholds, policy, is_cluster_only: self.cluster_only, ..Request::default() };
+
         let started = Instant::now();
-        let outcome = block_on(self.wait(&cluster, &condition, &policy, started))?;
+        let outcome = block_on(self.wait(&cluster, &condition, request, started))?;
         let elapsed = started.elapsed();
         let waited = display::duration(elapsed);
 
@@ -278,8 +288,7 @@ impl Args {
         cluster: &Cluster,
         condition: &Condition,
         witness: &mut Option<Witness>,
-        health: &mut HealthPoller,
-        policy: &PolicyConfig,
+        health: Option<&mut HealthPoller>,
     ) -> Result<Result<(), String>, OpsError> {
         if let (Condition::Recovered(id), true) = (condition, self.needs_new_process()) {
             let witness = match witness {
@@ -302,7 +311,7 @@ impl Args {
         }
 
         match condition {
-            Condition::Healthy => health.poll(cluster, policy).await,
+            _ if let Some(health) = health => health.poll().await,
             Condition::NoMoves => no_moves::check(cluster).await,
             _ if patterns::has_pattern(&self.names) => check_matches(cluster, condition.clone()).await,
             _ => wait::holds(cluster, condition).await,
@@ -315,7 +324,7 @@ impl Args {
         &self,
         cluster: &Cluster,
         condition: &Condition,
-        policy: &PolicyConfig,
+        request: Request,
         started: Instant,
     ) -> Result<(), WaitError> {
         let bar = supports_progress_bar().then(ProgressBar::new_spinner);
@@ -323,11 +332,11 @@ impl Args {
         let deadline = started + self.connect.timeout();
         let mut last: Option<WaitError> = None;
         let mut witness = None;
-        let mut health = HealthPoller::new(self.cluster_only);
+        let mut health = (*condition == Condition::Healthy).then(|| HealthPoller::new(cluster, request));
         loop {
             // Give the last poll, at the deadline, some time to complete.
             let left = deadline.saturating_duration_since(Instant::now()).max(LAST_POLL_TIMEOUT);
-            let check = self.check(cluster, condition, &mut witness, &mut health, policy);
+            let check = self.check(cluster, condition, &mut witness, health.as_mut());
             let polled = tokio::time::timeout(left, check).await;
             match polled {
                 Ok(Ok(Ok(()))) => return Ok(()),

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
+use crate::evaluation::SurveyOutcomes;
 use crate::{Evidence, Finding, Kind, Severity, Subject};
 use logbus_ops::health::Unit;
 
@@ -62,12 +63,12 @@ impl StoredFinding {
     }
 }
 
-pub(super) fn serialize<S: Serializer>(findings: &[Finding], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq(findings.iter().map(|finding| WithSubject { finding, subject: &finding.id.subject }))
+pub(super) fn serialize<S: Serializer>(outcomes: &SurveyOutcomes, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(outcomes.findings().map(|finding| WithSubject { finding, subject: &finding.id.subject }))
 }
 
 /// Reads a list of findings, and skips the kinds that a later release has added.
-pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Finding>, D::Error> {
+pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SurveyOutcomes, D::Error> {
     let stored = Vec::<StoredFinding>::deserialize(deserializer)?;
-    Ok(stored.into_iter().filter_map(StoredFinding::into_finding).collect())
+    Ok(SurveyOutcomes::of_recorded(stored.into_iter().filter_map(StoredFinding::into_finding).collect()))
 }

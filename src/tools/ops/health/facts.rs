@@ -6,10 +6,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
 
-use super::addresses::{self, BrokenAddress};
-use super::consumers::LagGaps;
-use super::lags::lags;
-use super::{Absences, Fact, MissingOffsetsTopic, Sampling, Scope, UnprotectedPartitions, certificates};
+use super::addresses;
+use super::{Absences, Baseline, Fact, Inspection, MissingOffsetsTopic, Sampling, UnprotectedPartitions, certificates};
 use crate::Result;
 use crate::causes::{self, Cause, Placed};
 use crate::cluster::{self, Side};
@@ -40,17 +38,15 @@ const ISR_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// probe.
 const ISR_POLL_TIME_FACTOR: u32 = 50;
 
-/// The lag of a group on one topic.
+/// A replica that joined or left an ISR during a sample.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupLag {
-    /// The group.
-    pub group: String,
-    /// The topic.
-    pub topic: String,
-    /// Number of records not yet consumed.
-    pub lag: u64,
-    /// Whether a committed offset is past the log end offset, which makes the lag unreliable.
-    pub is_past_end: bool,
+pub struct IsrChange {
+    /// The partition.
+    pub at: At,
+    /// The replica's broker.
+    pub broker: i32,
+    /// Whether it joined.
+    pub has_joined: bool,
 }
 
 /// The input of the checks. `None` means that the cluster does not report the value.
@@ -74,8 +70,6 @@ pub struct Facts {
     pub quorum: Option<Quorum>,
     /// Log directories of the brokers that responded.
     pub log_dirs: BTreeMap<i32, Vec<LogDirDescription>>,
-    /// Consumer lags. `None` if no broker listed its groups.
-    pub lags: Option<Vec<GroupLag>>,
     /// Partitions where an open transaction blocks `read_committed` consumers. `None` if no broker reports them.
     pub held_back: Option<Partial<Vec<transactions::HeldBack>>>,
     /// Sorted request latencies by broker, in milliseconds.
@@ -99,21 +93,6 @@ pub struct Facts {
     pub certificates: Option<Vec<certificates::Seen>>,
 }
 
-/// The measurements of the sample itself, which `inspect` then adds to.
-pub(super) struct Gathered {
-    pub(super) facts: Facts,
-    pub(super) gaps: LagGaps,
-    pub(super) absences: Absences,
-    /// The brokers that only replica lists name.
-    pub(super) unregistered: Vec<i32>,
-    pub(super) metadata: Metadata,
-    pub(super) unprotected: UnprotectedPartitions,
-    pub(super) broken_addresses: Vec<BrokenAddress>,
-    pub(super) missing_offsets_topic: Option<MissingOffsetsTopic>,
-    /// `None` without an active controller.
-    pub(super) coordinators: Option<CoordinatorResponses>,
-}
-
 /// Each broker, with its coordinators that are not ready.
 pub(super) type CoordinatorResponses = Vec<(i32, Result<Vec<Unready>, ClientError>)>;
 
@@ -127,12 +106,25 @@ pub(super) async fn probe_coordinators(cluster: &Cluster, live: &[i32], evidence
     requests.join_all().await
 }
 
-/// Collects the facts and the other measurements.
-pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling, scope: Scope) -> Result<Gathered> {
-    let started = Instant::now();
-    let mut evidence = Evidence::gather(cluster).await?;
-    let first = cluster.metadata(Topics::All).await?;
+/// Takes the sample. The responses of the coordinators are absent without an active controller.
+pub(super) async fn sample(
+    cluster: &Cluster,
+    baseline: Baseline,
+    sampling: Sampling,
+) -> Result<(Inspection, Option<CoordinatorResponses>)> {
+    let Baseline { started, evidence, brokers, metadata, log_dirs: mut dirs, mut min_isr } = baseline;
+    let now = Instant::now();
+    let started = started.unwrap_or(now);
+    let mut evidence = match evidence {
+        Some(evidence) => evidence,
+        None => Evidence::gather(cluster).await?,
+    };
+    let (first, first_at) = match metadata {
+        Some(polled) => polled,
+        None => (cluster.metadata(Topics::All).await?, now),
+    };
     evidence.check_zookeeper(cluster).await;
+
     let rule = MinIsrRule::of(cluster).await?;
     let live: Vec<i32> = first.brokers.keys().copied().collect();
     let is_led = evidence.has_controller();
@@ -144,15 +136,16 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling, scop
         let (listed, quorum) = tokio::join!(moving_and_obstacle(cluster), quorum::describe(cluster, Side::Brokers));
         (Some(listed), Some(quorum))
     };
-    let lags = async {
-        match scope {
-            // Without the lags, their checks are unknown.
-            Scope::All => lags(cluster).await.ok(),
-            Scope::ClusterOnly => None,
+    // The growth of the logs needs their sizes as of now.
+    dirs.retain(|id, _| live.contains(id) && sampling.network.is_none());
+    let without_dirs = Vec::from_iter(live.iter().copied().filter(|id| !dirs.contains_key(id)));
+    let without_min_isr = Vec::from_iter(first.topics.keys().map(String::as_str).filter(|t| !min_isr.contains_key(*t)));
+    let nodes = async {
+        match brokers {
+            Some(listed) => cluster::add_unlisted(cluster, listed, &first).await,
+            None => cluster::all_brokers(cluster, &first).await,
         }
     };
-    let names: Vec<&str> = first.topics.keys().map(String::as_str).collect();
-    let min_isrs = in_sync::min_isrs(cluster, &names);
     let led =
         first.topics.values().flat_map(|t| t.partitions.iter().filter(|p| p.leader >= 0).map(|p| (&t.name, p.index)));
     let led: Vec<At> = led.map(|(topic, partition)| (topic.clone(), partition)).collect();
@@ -162,18 +155,16 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling, scop
         MissingOffsetsTopic::find(cluster, &first, *broker).await
     };
     let for_clients = async { tokio::join!(Box::pin(addresses::inspect(cluster, &first, &evidence)), offsets_topic) };
-    let (from_brokers, (min_isr, (listed, quorum)), held_back, certificates, coordinators, for_clients) = tokio::join!(
-        async {
-            let nodes = cluster::all_brokers(cluster, &first);
-            tokio::join!(log_dirs::describe(cluster, &live), lags, nodes)
-        },
-        async { tokio::join!(min_isrs, from_controller) },
+    let (from_brokers, (more_min_isrs, (listed, quorum)), held_back, certificates, coordinators, for_clients) = tokio::join!(
+        async { tokio::join!(log_dirs::describe(cluster, &without_dirs), nodes) },
+        async { tokio::join!(in_sync::min_isrs(cluster, &without_min_isr), from_controller) },
         transactions::held_back(cluster, &led),
         certificates::fetch_all(cluster, first.brokers.values().cloned()),
         async { if is_led { Some(probe_coordinators(cluster, &live, &evidence).await) } else { None } },
         for_clients,
     );
-    let (mut dirs, lags, nodes) = from_brokers;
+    let (more_dirs, nodes) = from_brokers;
+    dirs.extend(more_dirs);
     let (broken_addresses, missing_offsets_topic) = for_clients;
 
     // What another broker has reported in the place of one says nothing about it.
@@ -203,15 +194,16 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling, scop
     let (moving, obstacle) = listed.and_then(|listed| absences.record(Fact::Reassignments, listed)).unzip();
     let quorum = quorum.and_then(|quorum| absences.record(Fact::Quorum, quorum));
     let nodes = absences.record(Fact::FencedBrokers, nodes).map(|known| known.nodes);
-    let mut min_isr = absences.record(Fact::MinIsr, min_isr);
+    let mut min_isr = absences.record(Fact::MinIsr, more_min_isrs).map(|more| {
+        min_isr.extend(more);
+        min_isr
+    });
     let missing_offsets_topic = absences.record(Fact::Coordinators, missing_offsets_topic).flatten();
-    let (lags, gaps) = lags.unzip();
     let mut facts = Facts {
         evidence,
         live: live.clone(),
         fenced: nodes.as_ref().map(|nodes| nodes.iter().filter(|node| node.fenced).map(|node| node.id).collect()),
         quorum,
-        lags,
         held_back: absences.record(Fact::Transactions, held_back),
         now_ms: TimestampMs::now().0,
         request_ms,
@@ -219,16 +211,16 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling, scop
         certificates,
         ..Facts::default()
     };
-    let last = match watched? {
-        None => first,
+    let (last, isr_changes) = match watched? {
+        None => (first, Vec::new()),
         Some((last, changes)) => {
-            facts.isr_changes = Some(changes);
-            facts.watched = started.elapsed();
-            last
+            facts.isr_changes = Some(changes.iter().map(|replicas| replicas[0].at.clone()).collect());
+            facts.watched = first_at.elapsed();
+            (last, changes.concat())
         }
     };
     if sampling.network.is_some() && !sampling.sample.is_zero() {
-        let seconds = started.elapsed().as_secs_f64();
+        let seconds = now.elapsed().as_secs_f64();
         for (id, now) in log_dirs::describe(cluster, &live).await {
             if let (Ok(now), Some(then)) = (now, log_dirs.get(&id)) {
                 facts.growth.insert(id, (size(&now) - size(then)).max(0) as f64 / seconds);
@@ -250,22 +242,23 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling, scop
     }
 
     let unprotected = UnprotectedPartitions::of(obstacle.flatten(), &last);
-    Ok(Gathered {
+    let inspection = Inspection {
         facts,
-        gaps: gaps.unwrap_or_default(),
         absences,
         unregistered,
         metadata: last,
+        isr_changes,
         unprotected,
         broken_addresses,
         missing_offsets_topic,
-        coordinators,
-    })
+        ..Inspection::default()
+    };
+    Ok((inspection, coordinators))
 }
 
 /// Polls all ISRs for the duration of the sample, because an ISR that shrinks and expands again looks unchanged at the
 /// end. Returns the last metadata and every change.
-async fn watch_isrs(cluster: &Cluster, first: &Metadata, time: Duration) -> Result<(Metadata, Vec<At>)> {
+async fn watch_isrs(cluster: &Cluster, first: &Metadata, time: Duration) -> Result<(Metadata, Vec<Vec<IsrChange>>)> {
     let started = Instant::now();
     let mut changes = Vec::new();
     let mut last: Option<Metadata> = None;
@@ -292,10 +285,8 @@ fn causes(facts: &Facts, metadata: &Metadata) -> Vec<Cause> {
             leader: (p.leader >= 0).then_some(p.leader),
         })
     });
-    let lags = facts.lags.iter().flatten();
-    let readers: Vec<(&str, &str)> = lags.map(|lag| (lag.group.as_str(), lag.topic.as_str())).collect();
     let fenced: BTreeSet<i32> = facts.fenced.iter().flatten().copied().to_set();
-    causes::find(&facts.evidence, &fenced, facts.quorum.as_ref(), placed, &readers)
+    causes::find(&facts.evidence, &fenced, facts.quorum.as_ref(), placed)
 }
 
 fn size(dirs: &[LogDirDescription]) -> i64 {
@@ -342,16 +333,22 @@ fn classify_partitions(
     }
 }
 
-/// Returns the partitions whose ISR differs between two snapshots.
-fn changed_isrs(first: &Metadata, second: &Metadata) -> Vec<At> {
+/// Returns the changes of each partition whose ISR differs between two snapshots.
+fn changed_isrs(first: &Metadata, second: &Metadata) -> Vec<Vec<IsrChange>> {
     let mut changed = Vec::new();
     for topic in second.topics.values() {
         let Some(before) = first.topics.get(&topic.name).filter(|before| before.id == topic.id) else { continue };
         for (then, now) in before.partitions.iter().zip(&topic.partitions) {
-            let set = |isr: &[i32]| isr.iter().copied().to_set();
-            if then.isr != now.isr && set(&then.isr) != set(&now.isr) {
-                changed.push((topic.name.clone(), now.index));
-            }
+            let change = |broker: &i32, has_joined| IsrChange {
+                at: (topic.name.clone(), now.index),
+                broker: *broker,
+                has_joined,
+            };
+            // A replica that a reassignment has removed has not fallen out of sync.
+            let has_left = |id: &&i32| !now.isr.contains(id) && now.replicas.contains(id);
+            let left = then.isr.iter().filter(has_left).map(|id| change(id, false));
+            let joined = now.isr.iter().filter(|id| !then.isr.contains(id)).map(|id| change(id, true));
+            changed.extend(Some(Vec::from_iter(left.chain(joined))).filter(|replicas| !replicas.is_empty()));
         }
     }
     changed

@@ -3,29 +3,20 @@
 use std::collections::BTreeSet;
 
 use super::addresses::BrokenAddress;
-use super::facts::{CoordinatorResponses, Gathered, gather_with_gaps, probe_coordinators};
+use super::facts::{CoordinatorResponses, probe_coordinators, sample};
 use super::replication::{self, LaggingReplica, Replication};
-use super::{Absences, Fact, Facts, LagCoverage, MissingOffsetsTopic, Sampling, UnprotectedPartitions};
+use super::{Absences, Baseline, Fact, Facts, IsrChange, MissingOffsetsTopic, Sampling, UnprotectedPartitions};
 use crate::quorum::Quorum;
 use crate::{Result, configs, recoveries};
-use logbus_client::{Capability, Cluster, Metadata, Visibility};
+use logbus_client::{Cluster, Metadata, Visibility};
 use logbus_model::{CollectRows as _, ErrorCode, SortRows as _};
 use logbus_wire::messages::describe_recoveries::PartitionRecovery;
 
 /// A voter that has not fetched for this many milliseconds is not following the leader.
 const MAX_VOTER_FETCH_AGE_MS: i64 = 10_000;
 
-/// The part of a cluster that a sample covers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// The cluster and its consumer groups.
-    All,
-    /// The cluster without its consumer groups.
-    ClusterOnly,
-}
-
 /// All measurements of one sample.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Inspection {
     /// The input of the checks.
     pub facts: Facts,
@@ -35,12 +26,10 @@ pub struct Inspection {
     pub metadata: Metadata,
     /// The brokers that only replica lists name.
     pub unregistered: Vec<i32>,
-    /// Whether the cluster can list its fenced brokers.
-    pub lists_fenced_brokers: bool,
-    /// What the ACLs of the principal let it see.
-    pub visibility: Visibility,
-    /// How much of the cluster the lags cover.
-    pub lag_coverage: LagCoverage,
+    /// What the ACLs of the principal let it see, if they hide anything.
+    pub partial_view: Option<Visibility>,
+    /// The replicas that joined or left an ISR during the sample, in that order.
+    pub isr_changes: Vec<IsrChange>,
     /// The partitions at risk in a power cut.
     pub unprotected: UnprotectedPartitions,
     /// The controller's unclean recoveries, if partitions are offline.
@@ -66,57 +55,26 @@ pub struct UnavailableCoordinator {
     pub problem: String,
 }
 
-/// Samples a cluster.
-pub async fn inspect(cluster: &Cluster, sampling: Sampling, scope: Scope) -> Result<Inspection> {
-    let (gathered, visibility) = tokio::join!(gather_with_gaps(cluster, sampling, scope), cluster.visibility());
-    let Gathered {
-        facts,
-        gaps,
-        mut absences,
-        unregistered,
-        metadata,
-        unprotected,
-        broken_addresses,
-        missing_offsets_topic,
-        coordinators,
-    } = gathered?;
-    let visibility = match scope {
-        Scope::All => visibility?,
-        Scope::ClusterOnly => visibility?.ignoring_groups(),
-    };
-    let lists_fenced_brokers = cluster.supports(Capability::FencedBrokers).await?;
-    let (recoveries, replication) =
-        tokio::join!(recoveries(cluster, &facts), Box::pin(inspect_replication(cluster, &facts, &metadata)));
+/// Samples a cluster, and requests only what the baseline lacks.
+pub async fn inspect(cluster: &Cluster, baseline: Baseline, sampling: Sampling) -> Result<Inspection> {
+    let (sampled, visibility) = tokio::join!(Box::pin(sample(cluster, baseline, sampling)), cluster.visibility());
+    let (mut inspection, coordinators) = sampled?;
+    inspection.partial_view = Some(visibility?).filter(|visibility| *visibility != Visibility::COMPLETE);
 
-    let mut unavailable_coordinators = Vec::new();
-    let mut compacted_topics = None;
+    let Inspection { facts, metadata, .. } = &inspection;
+    let (recoveries, replication) =
+        tokio::join!(recoveries(cluster, facts), Box::pin(inspect_replication(cluster, facts, metadata)));
+
     // Otherwise these requests would time out.
     if facts.evidence.has_controller() || facts.under_min_isr.is_some() {
         let responses = match coordinators {
             Some(responses) => responses,
             None => probe_coordinators(cluster, &facts.live, &facts.evidence).await,
         };
-        unavailable_coordinators = unavailable(responses, &mut absences);
-        compacted_topics = compacted(cluster, &facts).await;
+        inspection.compacted_topics = compacted(cluster, facts).await;
+        inspection.unavailable_coordinators = unavailable(responses, &mut inspection.absences);
     }
-
-    let lag_coverage = LagCoverage::of(&facts, gaps, visibility);
-    Ok(Inspection {
-        facts,
-        absences,
-        metadata,
-        unregistered,
-        lists_fenced_brokers,
-        visibility,
-        lag_coverage,
-        unprotected,
-        recoveries,
-        unavailable_coordinators,
-        compacted_topics,
-        broken_addresses,
-        replication,
-        missing_offsets_topic,
-    })
+    Ok(Inspection { recoveries, replication, ..inspection })
 }
 
 /// Returns the voters that have not fetched from the leader recently.
@@ -149,7 +107,7 @@ async fn inspect_replication(cluster: &Cluster, facts: &Facts, metadata: &Metada
     }
 
     let silent = Vec::from_iter(facts.evidence.silent());
-    if lagging.is_empty() && !silent.is_empty() {
+    if lagging.is_empty() && !facts.causes.is_empty() {
         // A demoted broker closes its connections while its disk is stalled. Any other one knows that.
         let responding = metadata.brokers.keys().copied().filter(|id| !silent.contains(id)).take(1).collect();
         return Replication { demotions: replication::demotions(cluster, responding).await, ..Replication::default() };

@@ -26,7 +26,12 @@ impl Runbook for BrokerRestart {
         let id = self.id;
         let cluster = run.cluster();
         let report = inspect(&cluster, FULL_PERCENT.into()).await?;
-        report.findings.iter().filter(|found| found.id.subject == Subject::Broker(id)).for_each(|f| run.finding(f));
+        report
+            .evaluation
+            .findings
+            .iter()
+            .filter(|found| found.id.subject == Subject::Broker(id))
+            .for_each(|f| run.finding(f));
         run.require_full_view().await?;
         if let Some(hook) = &self.restart_with {
             restart(run, id, hook, self.allow_downtime).await?;

@@ -6,13 +6,13 @@ mod tiered;
 
 use std::collections::BTreeSet;
 
-use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook, broker_restart, inspect};
+use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook, broker_restart, inspect, of_kind};
 use crate::hook::Hook;
 use disks::{Dir, Disks};
 use logbus_actions::partitions::MoveToLogDirs;
 use logbus_actions::topics::TrimTopic;
 use logbus_client::Cluster;
-use logbus_findings::{Kind, Subject, uploads};
+use logbus_findings::{CheckId, Kind, Subject};
 use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs, format, plural};
 use logbus_ops::log_dirs;
 use logbus_ops::reassign::{name, requests};
@@ -45,8 +45,12 @@ impl Runbook for DiskFull {
             protection::check_topic(&run.cluster(), topic, Damage::Trim).await?;
         }
         let report = inspect(&run.cluster(), self.limit).await?;
-        run.findings.extend(report.of_kind(Kind::DiskFull).chain(report.of_kind(Kind::LogDirOffline)).cloned());
-        for down in report.of_kind(Kind::BrokerDown) {
+        run.findings.extend(
+            of_kind(&report.evaluation, Kind::DiskFull)
+                .chain(of_kind(&report.evaluation, Kind::LogDirOffline))
+                .cloned(),
+        );
+        for down in of_kind(&report.evaluation, Kind::BrokerDown) {
             run.finding(down);
             if let (Subject::Broker(id), true) = (&down.id.subject, down.is_broker_down()) {
                 let restart = SuggestedCommand::new("runbook broker-restart").arg(id);
@@ -58,7 +62,7 @@ impl Runbook for DiskFull {
             return Ok(self.conclude(&before, Outcome::Healthy));
         }
         before.unhealthy().for_each(|dir| run.found(format!("{}{}", dir.state(), dir.largest_topics())));
-        for delayed in report.findings.iter().filter(|finding| uploads::is_about_uploads(finding.id.kind)) {
+        for delayed in report.evaluation.of_check(CheckId::Uploads) {
             run.finding(delayed);
             run.suggest(
                 "local retention frees space only after an upload",

@@ -1,14 +1,16 @@
 //! Aborts the transactions that block `read_committed` consumers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Conclusion, Outcome, Result, Run, Runbook};
+use super::{Conclusion, Outcome, Result, Run, Runbook, of_kind};
 use logbus_actions::transactions::AbortTransaction;
 use logbus_client::shortfall::Partial;
 use logbus_client::{At, Cluster, ErrorKind};
-use logbus_findings::{Finding, Kind, survey};
+use logbus_findings::collect::Collected;
+use logbus_findings::{Finding, Kind, Snapshot, survey};
 use logbus_model::{SuggestedCommand, TimestampMs, format, plural};
-use logbus_ops::health::{Facts, Limits};
+use logbus_ops::health::{Facts, Inspection};
 use logbus_ops::reassign::name;
 use logbus_ops::transactions::{self, Described, Hanging, HeldBack, ListFilter};
 
@@ -122,14 +124,14 @@ impl HangingTransaction {
         let recent = blocked.value().iter().filter(|held| held.is_hanging() && !is_old(held)).cloned().collect();
 
         let facts = Facts { held_back: Some(blocked), now_ms, ..Facts::default() };
-        let older = |transaction, kind| {
-            let limits = Limits { transaction, ..Limits::default() };
-            let all = survey::Survey::of(&facts, &limits).findings(&limits);
-            all.into_iter().filter(move |finding| finding.id.kind == kind)
+        let survey = survey::Survey::of(&Collected::new(Inspection { facts, ..Inspection::default() }));
+        let mut snapshot = Snapshot { now_ms, survey: Some(Arc::new(survey)), ..Snapshot::default() };
+        let mut older = |limit, kind| {
+            snapshot.thresholds.limits.transaction = limit;
+            Vec::from_iter(of_kind(&snapshot.evaluate(), kind).cloned())
         };
-        let findings =
-            older(Duration::ZERO, Kind::HangingTransaction).chain(older(self.older_than, Kind::LongTransaction));
-        Ok(Survey { hanging, recent, open, findings: findings.collect(), gap })
+        let findings = [older(Duration::ZERO, Kind::HangingTransaction), older(self.older_than, Kind::LongTransaction)];
+        Ok(Survey { hanging, recent, open, findings: findings.concat(), gap })
     }
 
     fn report(&self, run: &mut Run<'_>, survey: &Survey) {

@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use super::{Conclusion, Outcome, Result, Run, Runbook};
+use super::{Conclusion, Outcome, Result, Run, Runbook, of_kind};
 use crate::hook::Hook;
 use logbus_actions::list;
 use logbus_client::{ClientError, Cluster, Connection, ErrorKind};
-use logbus_findings::{Kind, cluster::no_controller, survey};
+use logbus_findings::snapshot::NoController;
+use logbus_findings::{Kind, Snapshot, degraded_quorum};
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
 use logbus_ops::evidence::Evidence;
-use logbus_ops::health::{Facts, Limits, voters_not_following};
+use logbus_ops::health::voters_not_following;
 use logbus_ops::quorum::{Quorum, QuorumNode, describe_soon};
 
 /// Time that a voter has to accept a connection.
@@ -121,19 +122,14 @@ fn address(node: &QuorumNode) -> Option<(i32, String)> {
 }
 
 fn report(run: &mut Run<'_>, survey: &Survey) {
-    let state = if survey.quorum.is_some() {
-        let facts = Facts { quorum: survey.quorum.clone(), ..Facts::default() };
-        let limits = Limits::default();
-        let findings = survey::Survey::of(&facts, &limits).findings(&limits);
-        run.findings.extend(findings.into_iter().filter(|finding| finding.id.kind == Kind::QuorumDegraded));
+    let state = if let Some(quorum) = &survey.quorum {
+        run.findings.extend(degraded_quorum(quorum));
         "does not follow the leader"
     } else {
-        let outage = logbus_findings::snapshot::NoController {
-            why: NO_CONTROLLER.to_owned(),
-            lacks_zookeeper: false,
-            since: None,
-        };
-        run.finding(&no_controller(&outage));
+        let mut snapshot = Snapshot { now_ms: logbus_model::TimestampMs::now().0, ..Snapshot::default() };
+        snapshot.nodes.no_controller =
+            Some(NoController { why: NO_CONTROLLER.to_owned(), lacks_zookeeper: false, since: None });
+        of_kind(&snapshot.evaluate(), Kind::NoController).for_each(|finding| run.finding(finding));
         "does not respond"
     };
     survey.down.iter().for_each(|id| run.found(format!("controller {id} {state}")));

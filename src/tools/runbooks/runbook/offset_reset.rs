@@ -8,12 +8,12 @@ use crate::hook::Hook;
 use logbus_actions::groups::{Reset, ResetOffsets, Selection};
 use logbus_actions::{ActionError, Context, Preview};
 use logbus_client::Cluster;
-use logbus_findings::wait::{self, Condition};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::groups::reset::{ClampReason, ResetTo, Scope};
 use logbus_ops::groups::saved;
 use logbus_ops::undo;
 use logbus_ops::usage::Committing;
+use logbus_watch::wait::{self, Condition};
 
 /// Resets a group's offsets.
 pub struct OffsetReset {
@@ -160,7 +160,7 @@ impl OffsetReset {
     /// Without the commit history, only time shows that no consumer overwrites the reset.
     async fn check_offsets_stay(&self, run: &Run<'_>) -> Result<()> {
         let before = self.committed(&run.cluster()).await?;
-        tokio::time::sleep(logbus_findings::GROUP_SAMPLE).await;
+        tokio::time::sleep(logbus_watch::lag::MAX_SAMPLE).await;
         if self.committed(&run.cluster()).await? == before {
             return Ok(());
         }

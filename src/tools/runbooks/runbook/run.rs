@@ -9,10 +9,10 @@ use super::{Conclusion, Line, LineKind, Outcome, Report, Result, Runbook};
 use crate::hook::Hook;
 use logbus_actions::{Action, ActionError, Consent, Context, Preview, Undo, with_connection_options};
 use logbus_client::{Cluster, ErrorKind, LocalBoxFuture};
-use logbus_findings::wait::{self, Condition};
-use logbus_findings::{Finding, FindingId, Kind, Subject};
+use logbus_findings::{Finding, FindingId, Kind, Next, Subject};
 use logbus_model::{SuggestedCommand, format};
 use logbus_ops::evidence::{Evidence, Missing};
+use logbus_watch::wait::{self, Condition};
 
 /// Pause between two checks of a step's result.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -141,6 +141,11 @@ impl<'a> Run<'a> {
 
     pub(super) fn next(&mut self, text: impl Into<String>) {
         self.print(LineKind::Next, text.into());
+    }
+
+    /// Prints the next step of a finding.
+    pub(super) fn advise(&mut self, next: &Next) {
+        self.next(logbus_actions::next_with_connection_options(next, &self.context.command_options));
     }
 
     pub(super) fn suggest(&mut self, text: &str, command: &SuggestedCommand) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook, inspect, leaders};
+use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook, inspect, leaders, of_kind};
 use logbus_actions::partitions::reassign::summary;
 use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal, Reassign, throttle::down_broker_lines};
 use logbus_actions::{ActionError, Preview};
@@ -39,13 +39,15 @@ impl Runbook for SkewedPartitions {
 
     async fn run(&self, run: &mut Run<'_>) -> Result<Conclusion> {
         let report = inspect(&run.cluster(), FULL_PERCENT.into()).await?;
-        report.of_kind(Kind::NoController).chain(report.of_kind(Kind::BrokerDown)).for_each(|found| run.finding(found));
+        of_kind(&report.evaluation, Kind::NoController)
+            .chain(of_kind(&report.evaluation, Kind::BrokerDown))
+            .for_each(|found| run.finding(found));
         if !run.findings.is_empty() {
             return Ok(Outcome::Unresolved.because("balancing needs the controller and every broker"));
         }
         run.require_full_view().await?;
         report_leftover_throttle(run).await;
-        run.findings.extend(report.of_kind(Kind::LeaderImbalance).cloned());
+        run.findings.extend(of_kind(&report.evaluation, Kind::LeaderImbalance).cloned());
         let hot = self.report_hot_partitions(run).await?;
         let beside_plan = self.plan_file.as_ref().map(|path| PathBuf::from(format!("{}.undo.json", path.display())));
         let undo_file = beside_plan.unwrap_or_else(|| undo::file("rebalance"));
@@ -80,8 +82,10 @@ impl Runbook for SkewedPartitions {
             return Ok(Outcome::Unresolved.because("no reassignment can balance the brokers further"));
         }
         let success = if is_balanced { Outcome::Healthy } else { Outcome::Fixed };
-        Ok(success
-            .because(format!("replicas and leaders are balanced over {}", plural(report.facts.live.len(), "broker"))))
+        Ok(success.because(format!(
+            "replicas and leaders are balanced over {}",
+            plural(report.cluster.snapshot.brokers.len(), "broker")
+        )))
     }
 }
 

@@ -5,8 +5,8 @@ use tokio::sync::Mutex;
 use super::{Conclusion, Outcome, Result, Run, Runbook};
 use crate::hook::Hook;
 use logbus_client::Cluster;
-use logbus_findings::{Evidence, uploads};
-use logbus_model::{SuggestedCommand, TimestampMs, format, plural};
+use logbus_findings::{Check, CheckId, Evidence, Snapshot, UploadBacklog};
+use logbus_model::{SuggestedCommand, format, plural};
 use logbus_ops::health::Level;
 use logbus_ops::tiering::{Cause, METADATA_TOPIC, Poller, Tiers};
 
@@ -26,7 +26,7 @@ impl Runbook for StalledUploads {
     async fn run(&self, run: &mut Run<'_>) -> Result<Conclusion> {
         let poller = Mutex::new(Poller::default());
         let before = self.survey(&run.cluster(), &poller).await?;
-        let findings = uploads::evaluate(&before, TimestampMs::now().0);
+        let findings = Vec::from_iter(Snapshot::of_tiers(&before).evaluate().of_check(CheckId::Uploads).cloned());
         if findings.is_empty() {
             return self.conclude(run, &before, Outcome::Healthy).await;
         }
@@ -64,7 +64,7 @@ impl StalledUploads {
         if self.topics.is_empty() {
             run.require_full_view().await?;
         }
-        let check = logbus_findings::checks::of_uploads(tiers);
+        let check = check(tiers);
         Ok(match (check.level, tiers.partitions().count()) {
             (Level::Unknown, _) => Outcome::Unknown.because(check.detail),
             (Level::Fail | Level::Warn, _) => Outcome::Unresolved.because(check.detail),
@@ -74,7 +74,11 @@ impl StalledUploads {
     }
 }
 
-fn advise(run: &mut Run<'_>, backlog: &uploads::UploadBacklog) {
+fn check(tiers: &Tiers) -> Check {
+    Snapshot::of_tiers(tiers).evaluate().check(CheckId::Uploads).cloned().expect("tiers that are in use have a check")
+}
+
+fn advise(run: &mut Run<'_>, backlog: &UploadBacklog) {
     let leader = run.cluster().leader(&backlog.topic, backlog.partition);
     let broker = leader.map_or_else(|| "the leader".to_owned(), |id| format!("broker {id}"));
     match (backlog.cause, leader) {
@@ -112,7 +116,7 @@ fn obstacle(before: &Tiers, now: &Tiers) -> Option<String> {
         (uploaded_end <= partition.uploaded_end.max(Some(offset)))
             .then(|| format!("segment {} of {topic}-{index} has no finished copy", format::grouped(offset)))
     });
-    let check = logbus_findings::checks::of_uploads(now);
+    let check = check(now);
     without_copy.or(matches!(check.level, Level::Fail | Level::Warn).then_some(check.detail))
 }
 

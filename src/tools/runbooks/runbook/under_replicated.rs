@@ -5,12 +5,12 @@ use crate::hook::Hook;
 use logbus_actions::list;
 use logbus_actions::partitions::ChangeThrottles;
 use logbus_findings::cluster::replication::Reason;
-use logbus_findings::wait::Condition;
-use logbus_findings::{Evidence, Finding, Kind, Outage, Subject};
+use logbus_findings::{CheckId, Evidence, Finding, Kind, Outage, Subject};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::log_dirs::FULL_PERCENT;
 use logbus_ops::reassign::{requests, throttle};
 use logbus_reassignment::inherited_rates;
+use logbus_watch::wait::Condition;
 
 const GOAL: &str = "every replica is in sync";
 
@@ -25,15 +25,18 @@ impl Runbook for UnderReplicated {
 
     async fn run(&self, run: &mut Run<'_>) -> Result<Conclusion> {
         let report = inspect(&run.cluster(), FULL_PERCENT.into()).await?;
-        if report.facts.under_replicated.is_empty() {
+        let count =
+            report.evaluation.check(CheckId::UnderReplicated).and_then(|check| check.value).unwrap_or(0.0) as usize;
+        if count == 0 {
             run.require_full_view().await?;
             return Ok(Outcome::Healthy.because(GOAL));
         }
-        let causes: Vec<&Finding> = report.findings.iter().filter(|finding| affects_replicas(finding)).collect();
+        let causes: Vec<&Finding> =
+            report.evaluation.findings.iter().filter(|finding| affects_replicas(finding)).collect();
         causes.iter().for_each(|finding| run.finding(finding));
-        let partitions = plural(report.facts.under_replicated.len(), "under-replicated partition");
+        let partitions = plural(count, "under-replicated partition");
         let unresolved = Outcome::Unresolved.because(format!("found {partitions}"));
-        if !report.facts.evidence.has_controller() {
+        if !report.evidence.has_controller() {
             run.suggest("restore the controller first", &SuggestedCommand::new("runbook lost-controller"));
             return Ok(unresolved);
         }
@@ -55,7 +58,7 @@ impl UnderReplicated {
     /// Takes or suggests the step for one cause. Returns whether its replicas can now catch up.
     async fn address(&self, run: &mut Run<'_>, cause: &Finding) -> Result<bool> {
         let Subject::Broker(id) = cause.id.subject else {
-            run.next(&cause.next);
+            run.advise(&cause.next);
             return Ok(false);
         };
         match (&cause.evidence, &self.start_with) {
@@ -64,7 +67,13 @@ impl UnderReplicated {
                 run.suggest(&text, &SuggestedCommand::new("doctor"));
             }
             (Evidence::Broker { .. }, Some(hook)) => {
-                if inspect(&run.cluster(), FULL_PERCENT.into()).await?.findings.iter().any(|now| now.id == cause.id) {
+                if inspect(&run.cluster(), FULL_PERCENT.into())
+                    .await?
+                    .evaluation
+                    .findings
+                    .iter()
+                    .any(|now| now.id == cause.id)
+                {
                     run.hook(&format!("start broker {id}"), hook, &[("ID", &id.to_string())]).await?;
                 } else {
                     run.note(format!("broker {id} is already back"));
@@ -81,7 +90,7 @@ impl UnderReplicated {
             (Evidence::Replication(replication), _)
                 if matches!(replication.reason, Reason::NotFetching | Reason::Demoted) =>
             {
-                run.next(&cause.next);
+                run.advise(&cause.next);
             }
             _ => return Ok(true),
         }

@@ -1,21 +1,25 @@
 //! Refreshes the costly facts, such as latency, open transactions and certificates. Every poller does it in this way.
 
+mod last_polls;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::time::{sleep, timeout};
 
+pub use self::last_polls::LastPolls;
+use crate::findings;
 use crate::poller::now_ms;
 use crate::snapshot::ClusterSnapshot;
 use logbus_client::Cluster;
-use logbus_findings::diagnosis::Memory;
+use logbus_findings::collect::{Collected, Memory, collect};
 use logbus_findings::probe::Probing;
 use logbus_findings::survey::Survey;
-use logbus_findings::{Check, Evaluation, FindingId, Options, Snapshot, checks, take_survey};
-use logbus_ops::health::Sampling;
+use logbus_findings::{FindingId, Snapshot, Thresholds};
+use logbus_ops::health::{self, Sampling};
 
-const SAMPLING: Sampling = Sampling { sample: Duration::from_secs(1), network: None };
+const SAMPLE: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The shortest pause between two surveys while the cluster's problems stay the same.
 const MIN_PAUSE: Duration = Duration::from_secs(15);
@@ -24,7 +28,7 @@ const PARTITIONS_PER_SECOND: usize = 250;
 /// A change in the cluster's problems divides the pause by this.
 const HURRY: u32 = 10;
 
-/// One attempt to take a survey. Recordings store it.
+/// The latest survey of a snapshot. Recordings store it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SurveyResult {
@@ -45,54 +49,71 @@ fn deserialize_shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Opti
     Ok(Option::<Survey>::deserialize(deserializer)?.map(Arc::new))
 }
 
+/// One attempt to collect the costly evidence.
+#[derive(Clone)]
+pub struct SurveyPoll {
+    /// When the next one is overdue, in milliseconds since the epoch.
+    pub expires_ms: i64,
+    /// The evidence, or the reason why there is none.
+    pub collected: Result<Arc<Collected>, String>,
+}
+
 /// Takes surveys of one cluster.
 pub struct SurveyPoller {
     client: Cluster,
-    previous: Option<Arc<Survey>>,
-    options: Options,
+    last_polls: LastPolls,
+    thresholds: Thresholds,
+    probing: Probing,
     memory: Memory,
     pause: Duration,
 }
 
 impl SurveyPoller {
     /// Creates a poller. Its results show what the client's principal may see.
-    pub fn new(client: Cluster) -> SurveyPoller {
-        let options = Options { sampling: SAMPLING, ..Options::default() };
-        SurveyPoller { client, previous: None, options, memory: Memory::default(), pause: MIN_PAUSE }
+    pub fn new(client: Cluster, last_polls: LastPolls) -> SurveyPoller {
+        SurveyPoller {
+            client,
+            last_polls,
+            thresholds: Thresholds::default(),
+            probing: Probing::Off,
+            memory: Memory::default(),
+            pause: MIN_PAUSE,
+        }
+    }
+
+    /// Sets the thresholds, which decide what evidence is needed.
+    #[must_use]
+    pub fn with_thresholds(self, thresholds: Thresholds) -> SurveyPoller {
+        SurveyPoller { thresholds, ..self }
     }
 
     /// Adds the results of a probe to the surveys.
-    pub fn with_probing(mut self, probing: Probing) -> SurveyPoller {
-        self.options.probing = probing;
-        self
+    #[must_use]
+    pub fn with_probing(self, probing: Probing) -> SurveyPoller {
+        SurveyPoller { probing, ..self }
     }
 
     /// Takes the next survey.
-    pub async fn poll(&mut self) -> SurveyResult {
-        let result = match timeout(TIMEOUT, take_survey(&self.client, &self.options, &mut self.memory)).await {
-            Ok(result) => result.map_err(|error| error.to_string()),
+    pub async fn poll(&mut self) -> SurveyPoll {
+        let collected = match timeout(TIMEOUT, self.collect()).await {
+            Ok(result) => result.map(Arc::new).map_err(|error| error.to_string()),
             Err(_) => Err(format!("the checks did not finish within {} s", TIMEOUT.as_secs())),
         };
 
-        let previous = self.previous.take();
-        let mut error = None;
-        match result {
-            Ok(mut survey) => {
-                survey.confirm_with(previous.as_deref());
-                self.pause = MIN_PAUSE.max(Duration::from_secs((survey.partitions / PARTITIONS_PER_SECOND) as u64));
-                self.previous = Some(Arc::new(survey));
-            }
-            Err(why) => error = Some(why),
+        if let Ok(collected) = &collected {
+            let partitions: usize = collected.inspection.metadata.topics.values().map(|t| t.partitions.len()).sum();
+            self.pause = MIN_PAUSE.max(Duration::from_secs((partitions / PARTITIONS_PER_SECOND) as u64));
         }
-
-        let expires_ms = now_ms() + (self.pause + TIMEOUT).as_millis() as i64;
-        SurveyResult { expires_ms, survey: self.previous.clone(), error }
+        SurveyPoll { expires_ms: now_ms() + (self.pause + TIMEOUT).as_millis() as i64, collected }
     }
 
-    /// Takes the survey for a single frame, and a second one if a finding needs confirmation.
-    pub async fn poll_once(mut self) -> SurveyResult {
-        let first = self.poll().await;
-        if first.survey.as_ref().is_some_and(|survey| survey.needs_confirmation()) { self.poll().await } else { first }
+    fn collect(&mut self) -> logbus_client::BoxFuture<'_, logbus_ops::Result<Collected>> {
+        let SurveyPoller { client, last_polls, thresholds, probing, memory, .. } = self;
+        let sampling = Sampling { sample: SAMPLE, network: thresholds.network };
+        Box::pin(async move {
+            let inspection = Box::pin(health::inspect(client, last_polls.take_reliable(), sampling)).await?;
+            Ok(Box::pin(collect(client, inspection, probing, &thresholds.limits, memory)).await)
+        })
     }
 
     /// Waits until the next survey is due, or the last one is out of date.
@@ -106,15 +127,40 @@ impl SurveyPoller {
     }
 
     /// Passes each result to `on_result`, until that returns false.
-    pub(crate) async fn poll_forever(mut self, mut on_result: impl FnMut(SurveyResult) -> bool) {
-        while on_result(self.poll().await) {
-            let has_failed = self.previous.is_none();
+    pub(crate) async fn poll_forever(mut self, mut on_result: impl FnMut(SurveyPoll) -> bool) {
+        loop {
+            let polled = self.poll().await;
+            let has_failed = polled.collected.is_err();
+            if !on_result(polled) {
+                return;
+            }
             self.pause(|| has_failed).await;
         }
     }
 }
 
-/// Applies a result. It is not redacted, so it must come from a client with the same grants as the snapshot's reader.
+impl ClusterSnapshot {
+    /// Applies the rules to the evidence of a survey, and keeps only their outcomes. The evidence is not redacted, so it
+    /// must come from a client with the same grants as the snapshot's reader.
+    pub fn take_survey(&mut self, SurveyPoll { expires_ms, collected }: SurveyPoll) {
+        let is_poller = self.history.single_run.is_none();
+        let survey = collected.map(|collected| {
+            let mut survey = Survey::apply_rules(findings::without_groups(self, self.open_findings()), &collected);
+            // A single run has no later survey, and its user has chosen the length of the sample.
+            if is_poller {
+                survey.confirm_with(self.history.survey.as_ref().and_then(|result| result.survey.as_deref()));
+            }
+            Arc::new(survey)
+        });
+
+        apply(self, SurveyResult { expires_ms, error: survey.as_ref().err().cloned(), survey: survey.ok() });
+        if is_poller {
+            self.update_open_findings();
+        }
+    }
+}
+
+/// Replaces the latest survey.
 pub fn apply(cluster: &mut ClusterSnapshot, result: SurveyResult) {
     cluster.history.survey = Some(result);
 }
@@ -124,23 +170,8 @@ pub fn current(cluster: &ClusterSnapshot) -> Option<&Arc<Survey>> {
     cluster.history.survey.as_ref().filter(|result| cluster.now < result.expires_ms)?.survey.as_ref()
 }
 
-/// Returns all that a poller knows as the input of the evaluation, with a verdict on every group.
-pub fn full_snapshot(cluster: &ClusterSnapshot) -> Snapshot {
-    crate::findings::snapshot(cluster, cluster.group_verdicts().collect())
-}
-
-/// Returns the findings and the checks.
-pub fn evaluate(cluster: &ClusterSnapshot) -> Evaluation {
-    full_snapshot(cluster).evaluate()
-}
-
-/// Returns the check of the connectors from their latest poll, which needs no survey.
-pub fn connectors_check(cluster: &ClusterSnapshot) -> Option<Check> {
-    crate::findings::connect_facts(cluster).as_ref().map(checks::of_connectors)
-}
-
 /// Returns the IDs of the problems that the polls show. When they change, the last survey is out of date.
 pub fn polled_problems(cluster: &ClusterSnapshot) -> Vec<FindingId> {
-    let snapshot = Snapshot { survey: None, ..crate::findings::snapshot(cluster, Vec::new()) };
-    snapshot.findings().into_iter().map(|finding| finding.id).collect()
+    let snapshot = Snapshot { survey: None, ..findings::without_groups(cluster, Arc::default()) };
+    snapshot.evaluate().findings.into_iter().map(|finding| finding.id).collect()
 }

@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, watch};
 use super::{poll_forever, poll_while_wanted};
 use crate::connect::{self, ConnectorsResult};
 use crate::inventory::Inventory;
-use crate::inventory::survey::{self, SurveyResult};
+use crate::inventory::survey::SurveyPoll;
 use crate::parts::{Part, Poll};
 use crate::poller::{Source, now_ms};
 use crate::recording::Recorder;
@@ -29,7 +29,7 @@ pub enum Observation {
     /// The configs and ACLs.
     Inventory { inventory: Inventory, at: i64 },
     /// The costly facts.
-    Survey(SurveyResult),
+    Survey(SurveyPoll),
 }
 
 impl Observation {
@@ -41,7 +41,7 @@ impl Observation {
                 snapshot.take_connectors(cluster.as_deref(), result, at);
             }
             Observation::Inventory { inventory, at } => snapshot.take_inventory(inventory, at),
-            Observation::Survey(result) => survey::apply(snapshot, result),
+            Observation::Survey(poll) => snapshot.take_survey(poll),
         }
     }
 
@@ -51,7 +51,7 @@ impl Observation {
             Observation::Part(poll) => recorder.record_poll(*poll),
             Observation::Connectors { cluster, result, at } => recorder.take_connectors(cluster.as_deref(), result, at),
             Observation::Inventory { inventory, at } => recorder.take_inventory(inventory, at),
-            Observation::Survey(result) => recorder.take_survey(result),
+            Observation::Survey(poll) => recorder.take_survey(poll),
         }
     }
 }

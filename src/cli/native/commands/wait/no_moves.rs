@@ -6,11 +6,11 @@ use crate::connection::ConnectionArgs;
 use crate::note;
 use logbus_actions::partitions::throttle::{cleared_line, down_broker_lines};
 use logbus_client::Cluster;
-use logbus_findings::wait::{self, Condition};
 use logbus_model::{Warning, plural};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::progress::Progress;
 use logbus_reassignment::Plans;
+use logbus_watch::wait::{self, Condition};
 
 /// Checks the condition once. Between two batches of a plan, nothing may be moving, so the plans are read first.
 pub(super) async fn check(cluster: &Cluster) -> Result<Result<(), String>, OpsError> {

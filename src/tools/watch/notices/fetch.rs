@@ -5,35 +5,21 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::notices::{Notice, Notices};
 use logbus_client::{Cluster, ErrorKind, Target};
-use logbus_ops::health::Facts;
+use logbus_findings::notices::{Notice, Notices};
 use logbus_wire::messages::describe_load::{DescribeLoadRequest, StorageNotice};
 
 /// A broker responds from memory.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The result of requesting the notices.
-#[derive(Debug, Default)]
-pub(super) struct FetchedNotices {
-    /// The notices.
-    pub(super) notices: Notices,
-    /// Whether a response had the field for notices, which only logbus sends.
-    pub(super) has_logbus_broker: bool,
-}
-
 /// Fetches the notices of `brokers`. Those in `down` get no request, because it would only wait.
-pub async fn fetch_notices(cluster: &Cluster, brokers: &[i32], down: BTreeSet<i32>) -> Notices {
-    fetch_all(cluster, brokers, down).await.notices
-}
-
-async fn fetch_all(cluster: &Cluster, brokers: &[i32], down: BTreeSet<i32>) -> FetchedNotices {
+pub async fn fetch(cluster: &Cluster, brokers: &[i32], down: BTreeSet<i32>) -> Notices {
     let running = Vec::from_iter(brokers.iter().copied().filter(|id| !down.contains(id)));
-    let responses = join_all(running.into_iter().map(|id| async move { (id, fetch(cluster, id).await) })).await;
+    let responses = join_all(running.into_iter().map(|id| async move { (id, request(cluster, id).await) })).await;
     let sends_notices = responses.iter().any(|(_, response)| matches!(response, Ok(Some(_))));
     if !sends_notices && responses.iter().any(|(_, response)| response.is_ok()) {
         // The brokers that did not respond are of the same kind, so nothing is unknown.
-        return FetchedNotices::default();
+        return Notices::default();
     }
     let mut notices = Notices { down, ..Notices::default() };
     for (broker, response) in responses {
@@ -42,18 +28,11 @@ async fn fetch_all(cluster: &Cluster, brokers: &[i32], down: BTreeSet<i32>) -> F
             Err(why) => notices.failed.push((broker, why)),
         }
     }
-    FetchedNotices { notices, has_logbus_broker: sends_notices }
-}
-
-/// Like [`fetch_notices`], for the brokers that a run of the health checks has found.
-pub(super) async fn notices_after_checks(cluster: &Cluster, facts: &Facts) -> FetchedNotices {
-    let with_replicas = facts.causes.iter().filter(|cause| cause.replicas > 0).map(|cause| cause.broker);
-    let live = Vec::from_iter(facts.live.iter().copied());
-    fetch_all(cluster, &live, facts.evidence.silent().chain(with_replicas).collect()).await
+    notices
 }
 
 /// Returns `None` if the broker does not send notices.
-async fn fetch(cluster: &Cluster, broker: i32) -> Result<Option<Vec<StorageNotice>>, String> {
+async fn request(cluster: &Cluster, broker: i32) -> Result<Option<Vec<StorageNotice>>, String> {
     let request = DescribeLoadRequest { include_storage_notices: true, ..Default::default() };
     match tokio::time::timeout(TIMEOUT, Box::pin(cluster.request(Target::Broker(broker), &request))).await {
         Ok(Ok(response)) => Ok(response.storage_notices),

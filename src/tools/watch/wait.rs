@@ -6,12 +6,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use self::healthy::HealthPoller;
-use crate::declarations::PolicyConfig;
+use crate::diagnosis::Request;
+use crate::lag::{self, Query, Sample};
 use logbus_client::{At, Cluster, ErrorKind, Topics};
 use logbus_model::{ErrorCode, plural};
 use logbus_ops::evidence::Evidence;
 use logbus_ops::groups::{self, PartitionLag};
-use logbus_ops::lag::{self, GroupPosition, Query, Sample, TopicLag, describe_past_end, discount_markers};
+use logbus_ops::lag::{GroupPosition, TopicLag, describe_past_end, discount_markers};
 use logbus_ops::reassign::progress;
 use logbus_ops::{OpsError, Result, in_sync, restart};
 
@@ -59,7 +60,7 @@ pub async fn holds(cluster: &Cluster, condition: &Condition) -> Result<Result<()
 
 async fn evaluate(cluster: &Cluster, condition: &Condition) -> Result<Result<(), String>> {
     match condition {
-        Condition::Healthy => Box::pin(healthy::check_once(cluster, &PolicyConfig::default())).await,
+        Condition::Healthy => HealthPoller::new(cluster, Request::default()).poll_once().await,
         Condition::TopicReady(topics) => topics_ready(cluster, topics).await,
         Condition::TopicGone(topics) => topics_gone(cluster, topics).await,
         Condition::InSync(topics) => in_sync(cluster, topics).await,
