@@ -17,7 +17,7 @@ use crate::format::{self, Origin};
 use crate::outbox::{Failure, Message};
 use crate::state::{Policy, State};
 use crate::{Format, Mute, Phase, Receiver, ReceiverRow, Report, report};
-use logbus_findings::{Check, Finding};
+use logbus_findings::Finding;
 use logbus_log::files::{FileClass, replace_file};
 use logbus_model::visible_line;
 use logbus_tasks::{JoinSet, spawn_blocking};
@@ -90,9 +90,14 @@ impl Alerter {
         self.save().await;
     }
 
-    /// Applies the daemon's findings. `checks` is empty if the health checks have no recent result.
-    pub fn observe(&self, cluster: &ClusterSnapshot, findings: Vec<Finding>, checks: &[Check]) {
-        let forgotten = self.state.lock().observe_cluster(cluster, findings, checks, &self.policy, now_ms());
+    /// Returns the findings of the firing alerts, which a restarted daemon opens again.
+    pub fn open_findings(&self) -> Vec<Finding> {
+        self.state.lock().open_findings()
+    }
+
+    /// Evaluates the daemon's snapshot, and starts and ends alerts.
+    pub fn observe(&self, cluster: &ClusterSnapshot) {
+        let forgotten = self.state.lock().observe_cluster(cluster, &self.policy, now_ms());
         for id in forgotten {
             let id = id.to_string();
             let cluster = &self.config.cluster;

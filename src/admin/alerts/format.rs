@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::outbox::{Message, Notice};
-use crate::problem::{Problem, one_line};
+use crate::problem::{Problem, StoredPiece, one_line};
 use logbus_findings::connectors::health::without_brokers;
-use logbus_findings::{FindingId, Severity, Subject, is_command};
+use logbus_findings::{FindingId, Severity, Subject};
 use logbus_http_client::{Url, percent_encoded};
 use logbus_model::{SortRows as _, format, plural};
 use logbus_ops::times::rfc3339;
@@ -194,13 +194,19 @@ impl Origin<'_> {
         format!("{}/#/c/{}{}", self.console_url, self.cluster, path.as_deref().unwrap_or("/alerts"))
     }
 
-    /// Returns a problem's next step. A command gets the cluster's options before any `--` outside a quoted name.
+    /// Returns a problem's next step, with the cluster's options in each command.
     fn command(&self, problem: &Problem) -> String {
-        let command = &problem.next;
-        if !is_command(command) {
-            return one_line(command);
-        }
+        let pieces = problem.pieces();
+        let quote = if pieces.len() == 1 { "" } else { "`" };
+        let show = |piece: &StoredPiece| match piece {
+            StoredPiece::Text(text) => one_line(text),
+            StoredPiece::Command(line) => format!("{quote}{}{quote}", self.with_options(line, &problem.id.subject)),
+        };
+        pieces.iter().map(show).collect()
+    }
 
+    /// Adds the cluster's options before any `--` outside a quoted name.
+    fn with_options(&self, command: &str, subject: &Subject) -> String {
         let mut is_quoted = false;
         let mut is_escaped = false;
         let separator = command.char_indices().find(|&(at, c)| {
@@ -210,7 +216,7 @@ impl Origin<'_> {
         });
         let (before, after) = command.split_at(separator.map_or(command.len(), |(at, _)| at));
         let options = match command.starts_with("logbus connect ") {
-            true => self.connect_options_of(&problem.id.subject),
+            true => self.connect_options_of(subject),
             false => self.command_options,
         };
         format!("{before}{options}{after}")

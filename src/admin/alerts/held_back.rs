@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use logbus_findings::{Evidence, Finding, FindingId, Kind, Subject};
+use logbus_findings::{Finding, FindingId, Kind, Subject};
 use logbus_model::SortRows as _;
 use logbus_watch::ClusterSnapshot;
 
 /// Returns the findings about blocked groups, except for one per transaction. That one is about the group which fails
 /// first, so that no other takes its place later.
 pub(crate) fn repeated(cluster: &ClusterSnapshot, findings: &[Finding]) -> Vec<FindingId> {
-    let mut blocked = Vec::from_iter(findings.iter().filter(|finding| finding.id.kind == Kind::GroupHeldBack));
+    let mut blocked =
+        Vec::from_iter(findings.iter().filter(|found| found.is_current && found.id.kind == Kind::GroupHeldBack));
     blocked.sort_rows_by_key(|finding| {
         let group = finding.id.subject.to_string();
         (finding.severity, cluster.lag_policy().expectation(&group).limit_ms, group)
@@ -21,19 +22,17 @@ pub(crate) fn repeated(cluster: &ClusterSnapshot, findings: &[Finding]) -> Vec<F
 }
 
 fn blocking_transaction<'a>(cluster: &'a ClusterSnapshot, finding: &Finding) -> Option<&'a str> {
-    let (Subject::Group(id), Evidence::Group { topic, partition, .. }) = (&finding.id.subject, &finding.evidence)
-    else {
-        return None;
-    };
+    let Subject::Group(id) = &finding.id.subject else { return None };
+    let (topic, partition) = finding.partition()?;
     let groups = &cluster.snapshot.groups;
     let group = &groups[groups.binary_search_by(|group| group.id.cmp(id)).ok()?];
-    let offset = group.offsets.iter().find(|offset| offset.topic == *topic && offset.partition == *partition)?;
+    let offset = group.offsets.iter().find(|offset| offset.topic == topic && offset.partition == partition)?;
     offset.waiting.as_ref()?.held_by.as_deref()
 }
 
 #[cfg(test)]
 mod tests {
-    use logbus_findings::Severity;
+    use logbus_findings::{Evidence, Severity};
     use logbus_watch::samples::{GroupOffset, GroupSample, Waiting};
 
     use super::*;

@@ -1,11 +1,12 @@
 //! Alerts: one message when a finding has lasted for the delay, and one when it has ended.
 //!
-//! The admin daemon passes its findings to one [`Alerter`] per cluster. This crate has no rules about a cluster's
-//! health. Only `alerter` and `receiver` do I/O or read the clock.
+//! The admin daemon passes its snapshot to one [`Alerter`] per cluster. This crate has no rules about a cluster's
+//! health: an alert ends when the rule of its finding has cleared its subject.
+//! Only `alerter` and `receiver` do I/O or read the clock.
 //!
 //! | Module | Decides |
 //! |---|---|
-//! | `evidence` | Which findings are current, and whether a missing one has really ended |
+//! | `sorted` | Which findings of an evaluation start an alert, and which are effects of an outage |
 //! | `cause` | Which findings are stages of one incident |
 //! | `tracker` | When an alert fires and resolves |
 //! | `route`, `mute` | Which receivers get it, and when |
@@ -15,7 +16,6 @@
 
 mod alerter;
 mod cause;
-mod evidence;
 mod format;
 mod held_back;
 mod mute;
@@ -26,6 +26,7 @@ mod report;
 mod route;
 #[cfg(test)]
 mod simulation;
+mod sorted;
 mod state;
 mod tracker;
 

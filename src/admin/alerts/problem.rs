@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use logbus_findings::{Evidence, Finding, FindingId, Kind, Severity, Subject};
-use logbus_model::{plural, visible_line};
+use logbus_findings::{Evidence, Finding, FindingId, Kind, Next, Piece, Severity, Since, Subject};
+use logbus_model::{SuggestedCommand, plural, visible_line};
 
 /// Maximum length of a text, in characters. A client can choose a group ID of 32 kB, which receivers would reject.
 const MAX_CHARS: usize = 1_000;
@@ -22,6 +22,9 @@ pub(crate) struct Problem {
     pub(crate) cause: String,
     pub(crate) effects: Vec<String>,
     pub(crate) next: String,
+    /// The parts of `next`, unless it is only advice or only a command.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub(crate) pieces: Box<[StoredPiece]>,
     /// How long a restarted daemon must poll before it could find this problem again.
     pub(crate) min_watch_ms: i64,
     /// The topic and the partition in which a group has this problem.
@@ -30,6 +33,14 @@ pub(crate) struct Problem {
     /// Whether the group is stuck there before its first commit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_uncommitted: bool,
+}
+
+/// A part of the next step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum StoredPiece {
+    Text(String),
+    Command(String),
 }
 
 impl Problem {
@@ -49,24 +60,65 @@ impl Problem {
             (_, Subject::Group(_)) => GROUP_WATCH_MS,
             _ => 0,
         };
+        // A truncated command would name another resource.
+        let is_too_long = finding.next.to_string().len() > MAX_CHARS;
+        let next = if is_too_long { SuggestedCommand::new("health").into() } else { finding.next.clone() };
+
         Problem {
             id: finding.id.clone(),
             severity: finding.severity,
             cause: one_line(&cause),
             effects: effects.iter().map(|effect| one_line(effect)).collect(),
-            // A truncated command would name another resource.
-            next: if finding.next.len() > MAX_CHARS { "logbus health".to_owned() } else { finding.next.clone() },
+            next: next.to_string(),
+            pieces: stored_pieces(&next),
             min_watch_ms,
-            is_uncommitted: matches!(finding.id.kind, Kind::GroupStalled | Kind::GroupStopped | Kind::GroupRebalancing)
-                && matches!(finding.evidence, Evidence::Group { is_uncommitted: true, .. }),
-            partition: match &finding.evidence {
-                Evidence::Group { topic, partition, .. }
-                | Evidence::Late { topic, partition, .. }
-                | Evidence::DeletedUnread { topic, partition, .. } => Some((topic.clone(), *partition)),
-                _ => None,
-            },
+            is_uncommitted: finding.is_uncommitted(),
+            partition: finding.partition().map(|(topic, index)| (topic.to_owned(), index)),
         }
     }
+
+    /// Returns the parts of the next step.
+    pub(crate) fn pieces(&self) -> Vec<StoredPiece> {
+        match &self.pieces[..] {
+            [] => vec![only_piece(&self.next)],
+            pieces => pieces.to_vec(),
+        }
+    }
+
+    /// Returns it as a finding that was first seen at `started_at`. Of its evidence, only the partition is left.
+    pub(crate) fn finding(&self, started_at: i64) -> Finding {
+        let evidence = self.partition.clone().map_or(Evidence::None, |(topic, partition)| Evidence::Group {
+            lag: 0,
+            topic,
+            partition,
+            partitions: 1,
+            is_presumed: false,
+            is_uncommitted: self.is_uncommitted,
+            reason: None,
+        });
+        let FindingId { kind, subject } = self.id.clone();
+
+        Finding {
+            effects: self.effects.clone(),
+            evidence,
+            since: Some(Since { ms: started_at, or_earlier: true }),
+            ..Finding::new(kind, subject, self.severity, self.cause.clone(), self.next.as_str())
+        }
+    }
+}
+
+fn stored_pieces(next: &Next) -> Box<[StoredPiece]> {
+    let stored = |piece: &Piece| match piece {
+        Piece::Text(text) => StoredPiece::Text(text.clone()),
+        Piece::Command(command) => StoredPiece::Command(command.to_string()),
+        Piece::Fix(fix) => StoredPiece::Command(fix.command().to_string()),
+    };
+    let pieces: Box<[StoredPiece]> = next.pieces().iter().map(stored).collect();
+    if *pieces == [only_piece(&next.to_string())] { Box::default() } else { pieces }
+}
+
+fn only_piece(next: &str) -> StoredPiece {
+    if next.starts_with("logbus ") { StoredPiece::Command(next.to_owned()) } else { StoredPiece::Text(next.to_owned()) }
 }
 
 /// Escapes control characters, and truncates a long text.
@@ -126,6 +178,23 @@ mod tests {
     }
 
     #[test]
+    fn a_stored_problem_opens_with_or_without_the_parts_of_its_next_step() {
+        let pieces = |next: &str| {
+            let stored = format!(
+                r#"{{"id":{{"kind":"broker-down","subject":{{"broker":3}}}},"severity":"fail","cause":"","effects":[],
+                {next},"min_watch_ms":0}}"#
+            );
+            serde_json::from_str::<Problem>(&stored).unwrap().pieces()
+        };
+        let drain = StoredPiece::Command("logbus brokers drain 3".to_owned());
+
+        let new =
+            r#""next":"run `logbus brokers drain 3`","pieces":[{"text":"run "},{"command":"logbus brokers drain 3"}]"#;
+        assert_eq!(pieces(new), [StoredPiece::Text("run ".to_owned()), drain.clone()]);
+        assert_eq!(pieces(r#""next":"logbus brokers drain 3""#), [drain]);
+    }
+
+    #[test]
     fn a_connectors_exception_is_left_out() {
         let tasks = vec![Task::default(), Task { id: 1, state: State::Failed, ..Task::default() }];
         let cause = Some("NumberFormatException: 4111-1111".to_owned());
@@ -139,7 +208,7 @@ mod tests {
     fn a_name_cannot_add_lines_or_make_a_message_too_long() {
         let name = format!("a\nb{}", "é".repeat(30_000));
         let cause = format!("group {name}");
-        let next = format!("logbus lag {name}");
+        let next = SuggestedCommand::new("lag").arg(&name);
         let problem = Problem::of(&Finding::new(Kind::GroupStalled, Subject::Group(name), Severity::Fail, cause, next));
         assert!(problem.cause.starts_with("group a\\nbé") && problem.cause.chars().count() == MAX_CHARS + 1);
         assert_eq!(problem.next, "logbus health");

@@ -8,12 +8,12 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 
-use crate::evidence::Evidence;
 use crate::outbox::{Failure, MAX_QUEUED, Message, Notice, Outbox};
 use crate::problem::Problem;
+use crate::sorted::Sorted;
 use crate::tracker::{Alert, Observation, Reading, Tracker};
 use crate::{Mute, Route};
-use logbus_findings::{Check, Finding, FindingId, Kind, Subject};
+use logbus_findings::{Finding, FindingId, Kind, Subject};
 use logbus_model::SortRows as _;
 use logbus_watch::ClusterSnapshot;
 
@@ -68,25 +68,27 @@ impl State {
         Ok(state)
     }
 
-    /// Like [`State::observe`], for what a snapshot and the health checks prove.
-    pub(crate) fn observe_cluster(
-        &mut self,
-        cluster: &ClusterSnapshot,
-        findings: Vec<Finding>,
-        checks: &[Check],
-        policy: &Policy,
-        now: i64,
-    ) -> Vec<FindingId> {
-        let evidence = Evidence::new(cluster, findings, checks);
+    /// Like [`State::observe`], for what the rules find in a snapshot.
+    pub(crate) fn observe_cluster(&mut self, cluster: &ClusterSnapshot, policy: &Policy, now: i64) -> Vec<FindingId> {
+        let alerts = self.tracker.firing.iter().chain(&self.tracker.pending);
+        let evaluation = cluster.evaluate_following(alerts.map(Alert::finding).collect());
+        let sorted = Sorted::new(cluster, &evaluation);
+
         let is_routed = |found: &&Finding| policy.routes.iter().any(|(_, route)| route.wants_effect(found));
-        let effects: Vec<Finding> = evidence.effects.iter().filter(is_routed).cloned().collect();
+        let effects: Vec<Finding> = sorted.effects.iter().filter(is_routed).cloned().collect();
         let seen = Observation {
-            findings: &[&evidence.current[..], &effects].concat(),
+            findings: &[&sorted.current[..], &effects].concat(),
             effects: &effects,
-            proves_absent: &|problem| evidence.proves_absent(problem),
-            is_reachable: evidence.is_reachable(),
+            proves_absent: &|problem| sorted.proves_absent(problem),
+            is_reachable: sorted.is_reachable,
         };
         self.observe(&seen, policy, now)
+    }
+
+    /// Returns the findings of the firing alerts, as the rules would list them.
+    pub(crate) fn open_findings(&self) -> Vec<Finding> {
+        let is_listed = |alert: &&Alert| !alert.is_effect && alert.problem.id.kind != Kind::ConnectUnreachable;
+        self.tracker.firing.iter().filter(is_listed).map(Alert::finding).collect()
     }
 
     /// Applies an observation, and queues the messages that follow from it. Returns the alerts that it has dropped for

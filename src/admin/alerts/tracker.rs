@@ -23,7 +23,7 @@ const MIN_IMBALANCE_MS: i64 = 600_000;
 const MAX_EVENT_DELAY_MS: i64 = 60_000;
 /// The time without evidence, on a reachable cluster, after which a pending alert is dropped.
 const FORGET_PENDING_MS: i64 = 600_000;
-/// The same for a firing alert. Its evidence may never return, for example if Connect was removed from the config.
+/// The same for a firing alert. Its evidence may never return, for example if ACLs hide its group.
 const FORGET_FIRING_MS: i64 = 7 * 86_400_000;
 
 /// What is known about a cluster at one time.
@@ -79,6 +79,11 @@ impl Alert {
     /// Returns the finding that was observed last.
     pub(crate) fn latest(&self) -> &Problem {
         self.latest.as_ref().unwrap_or(&self.problem)
+    }
+
+    /// Returns what is stored of that finding.
+    pub(crate) fn finding(&self) -> Finding {
+        self.latest().finding(self.started_at)
     }
 
     const fn rated(&self) -> Rated<'_> {

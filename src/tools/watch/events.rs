@@ -11,7 +11,7 @@ mod partitions;
 mod storage;
 mod topics;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
@@ -21,13 +21,12 @@ use super::parts::Part;
 use super::samples::TopicSample;
 use super::snapshot::ClusterSnapshot;
 use logbus_findings::connectors::health::Outage;
+use logbus_findings::{Evaluation, GroupVerdict, Subject};
 
 /// Maximum number of events kept.
 const MAX_EVENTS: usize = 200;
 /// Above this number, similar changes in one poll share one event.
 const MAX_ALIKE: usize = 10;
-/// Minimum time between evaluations of all groups, which visit every committed offset.
-const VERDICT_INTERVAL_MS: i64 = 2_500;
 /// Time for which a finding must last.
 const PROBLEM_HOLD_MS: i64 = 4_000;
 /// Time for which a finding must be absent. Verdicts use the rates of up to this long ago.
@@ -62,7 +61,6 @@ pub(super) struct EventTracker {
     topics: topics::Topics,
     groups: groups::Groups,
     storage: storage::Storage,
-    verdicts_at: i64,
     last_event_at: i64,
 }
 
@@ -110,13 +108,7 @@ impl ClusterSnapshot {
                     tracker.cluster.update("cluster", Some(format!("cluster unreachable: {}", since.why)), batch);
                 }
             }
-            (Part::Groups, None) => {
-                tracker.groups.update_members(&cluster.snapshot.groups, batch);
-                if (at - tracker.verdicts_at).abs() >= VERDICT_INTERVAL_MS {
-                    tracker.verdicts_at = at;
-                    tracker.groups.update_problems(cluster.group_verdicts(), batch);
-                }
-            }
+            (Part::Groups, None) => tracker.groups.update_members(&cluster.snapshot.groups, batch),
             (Part::Ends, None) => {
                 let new = cluster.history.rewinds.current(at).filter(|(confirmed, _)| *confirmed == at);
                 let events =
@@ -133,7 +125,25 @@ impl ClusterSnapshot {
         self.report(at, |tracker, cluster, batch| {
             cluster.history.inventory.iter().for_each(|old| configs::report(old, new, batch));
             tracker.topics.resolve(|name| new.absent.get(name).copied(), batch);
-            tracker.storage.update(cluster, batch);
+        });
+    }
+
+    /// Reports the problems that began or ended. `verdicts` are those that were evaluated.
+    pub(super) fn report_findings(&mut self, evaluation: &Evaluation, verdicts: &[GroupVerdict]) {
+        let lasting = evaluation.findings.iter().filter(|finding| !finding.is_current);
+        let lasting: HashSet<&Subject> = lasting.map(|finding| &finding.id.subject).collect();
+        // A group has not recovered while its finding lasts.
+        let is_decided = |verdict: &&GroupVerdict| {
+            lasting.is_empty()
+                || !verdict.findings.is_empty()
+                || !lasting.contains(&Subject::Group(verdict.group.clone()))
+        };
+
+        self.report(self.now, |tracker, cluster, batch| {
+            if cluster.seen.failing(Part::Groups).is_none() {
+                tracker.groups.update_problems(verdicts.iter().filter(is_decided), batch);
+            }
+            tracker.storage.update(evaluation, batch);
         });
     }
 

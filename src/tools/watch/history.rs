@@ -45,17 +45,21 @@ pub struct History {
     groups: HashMap<String, GroupSeries>,
     commit_rhythms: CommitRhythms,
     moves: VecDeque<Point<Progress>>,
-    /// This and the following are here because a new field in `ClusterSnapshot` would break code that constructs one.
     pub(super) connect: Option<ConnectState>,
     pub(super) events: EventTracker,
+    pub(super) open: super::open_findings::OpenFindings,
     pub(super) inventory: Option<Inventory>,
     pub(super) load: LoadState,
     pub(super) backlogs: BacklogHistory,
     pub(super) forecasts: Forecasts,
+    /// The retention of the topics that a single run has found at risk. It has no inventory.
+    pub(super) retentions: HashMap<String, logbus_forecast::RetentionPolicy>,
     pub(super) group_details: GroupDetails,
     pub(super) tiers: Option<Arc<Tiers>>,
     pub(super) notices: Option<Arc<Notices>>,
     pub(super) survey: Option<super::inventory::survey::SurveyResult>,
+    pub(super) single_run: Option<super::diagnosis::SingleRun>,
+    pub(super) thresholds: logbus_findings::Thresholds,
     pub(super) plans: PlanStatus,
     pub(super) rewinds: Rewinds,
     pub(super) lag_policy: logbus_lag::Policy,
@@ -206,6 +210,11 @@ impl History {
                 self.groups.insert(id, series);
             }
         }
+    }
+
+    /// Records the evidence about groups that their offsets do not give.
+    pub(crate) fn push_waiting(&mut self, groups: &[GroupSample]) {
+        self.commit_rhythms.repeat_first_polls(groups, &self.lag_policy);
     }
 
     /// Records the progress of reassignments.

@@ -48,6 +48,8 @@ impl Redact for ClusterSnapshot {
         if let Some(inventory) = &self.history.inventory {
             visible.take_inventory(inventory.visible_to(grants), now);
         }
+        visible.set_thresholds(self.thresholds());
+        visible.inherit_starts(self);
         visible
     }
 }

@@ -65,7 +65,18 @@ impl ClusterSnapshot {
         } else {
             self.mark_gap(part)
         }
+        if part == Part::Waiting {
+            self.remember_blocking_records();
+        }
+
+        // A single run has no events, and opens no finding before it has all the evidence.
+        if self.history.single_run.is_some() {
+            return;
+        }
         self.report_poll(part, old_topics.as_deref(), at);
+        if part == Part::Groups && self.are_open_findings_due() {
+            self.update_open_findings();
+        }
     }
 
     /// Applies an inventory that was polled at `at`, and updates the forecasts.
@@ -82,6 +93,7 @@ impl ClusterSnapshot {
     pub(super) fn update_history(&mut self, part: Part, at: i64) {
         match part {
             Part::Groups => self.history.push_groups(&self.snapshot.groups, at),
+            Part::Waiting => self.history.push_waiting(&self.snapshot.groups),
             Part::Ends => {
                 self.history.push_ends(&self.snapshot.topics, at);
                 self.history.rewinds.push(&self.snapshot.topics, self.seen.last(Part::Partitions), at);

@@ -3,7 +3,7 @@
 mod audit;
 mod config;
 mod kafka;
-mod mcp;
+pub(super) mod mcp;
 mod oidc;
 mod passwords;
 mod proxy;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::problem::Problem;
-use logbus_findings::{Finding, Kind};
+use logbus_findings::{Finding, Fix, Kind, Next};
 use logbus_model::SuggestedCommand;
 
 const ORIGIN: Origin<'_> = Origin {
@@ -60,10 +60,16 @@ fn a_connector_of_a_named_connect_cluster_is_linked_through_the_list() {
 
 #[test]
 fn the_clusters_options_never_become_names() {
-    let next = |group| command(&SuggestedCommand::new("lag").arg(group).to_string());
+    let next = |group| command(SuggestedCommand::new("lag").arg(group));
     assert_eq!(next("--execute"), "logbus lag -C prod -- --execute");
     assert_eq!(next("a -- b"), "logbus lag 'a -- b' -C prod");
     assert_eq!(next("a' -- \\ -- b"), r"logbus lag 'a'\'' -- '\\' -- b' -C prod");
+}
+
+#[test]
+fn a_command_within_advice_gets_the_options_and_a_name_that_looks_like_one_does_not() {
+    let advice = Next::from("start `logbus lag g`, or run ").then(Fix::DrainBroker { broker: 3 });
+    assert_eq!(command(advice), "start `logbus lag g`, or run `logbus brokers drain 3 -C prod`");
 }
 
 #[test]
@@ -101,7 +107,7 @@ fn a_plain_webhook_on_a_known_host_gets_that_hosts_format() {
     assert_eq!(format("https://hooks.slack.com.example/x"), Format::Webhook);
 }
 
-fn command(next: &str) -> String {
+fn command(next: impl Into<Next>) -> String {
     ORIGIN.command(&Problem::of(&Finding::new(
         Kind::NoController,
         Subject::Cluster,
@@ -114,9 +120,14 @@ fn command(next: &str) -> String {
 #[test]
 fn the_command_of_a_connector_selects_its_connect_cluster() {
     let connect_options = &[("cdc".to_owned(), " --connect-url http://cdc:8083".to_owned())].into();
-    let next = "logbus connect describe --connect-cluster cdc sink";
-    let finding =
-        Finding::new(Kind::ConnectorFailed, Subject::Connector("cdc/sink".into()), Severity::Fail, String::new(), next);
+    let next = SuggestedCommand::new("connect describe").option("--connect-cluster", "cdc").arg("sink");
+    let finding = Finding::new(
+        Kind::ConnectorFailed,
+        Subject::Connector("cdc/sink".into()),
+        Severity::Fail,
+        String::new(),
+        next.clone(),
+    );
     assert_eq!(
         Origin { connect_options, ..ORIGIN }.command(&Problem::of(&finding)),
         format!("{next} --connect-url http://cdc:8083")

@@ -11,9 +11,9 @@ use crate::problem::Problem;
 use crate::state::{Policy, State};
 use logbus_findings::{GroupVerdict, Kind, Severity};
 use logbus_ops::groups::Unavailable;
+use logbus_watch::ClusterSnapshot;
 use logbus_watch::parts::{Brokers, ByPartition, Groups, Node, Part, PartData, Poll};
 use logbus_watch::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample, Waiting};
-use logbus_watch::{ClusterSnapshot, findings, rows};
 
 pub(super) const GROUP: &str = "billing-app";
 const RECEIVER: &str = "on-call";
@@ -48,6 +48,7 @@ impl Daemon {
         self.state = State::decode(&self.state.encode().unwrap(), &self.policy).unwrap();
         let before = std::mem::replace(&mut self.cluster, snapshot(world.setup));
         self.cluster.history.commit_rhythms_mut().restore(before.history.commit_rhythms().saved(), ms(world.now));
+        self.cluster.restore_findings(self.state.open_findings());
         self.scan = None;
     }
 
@@ -71,8 +72,7 @@ impl Daemon {
             self.cluster.apply(Poll { shortfalls, ..Poll::new(part, at, at, Ok(data)) });
         }
         self.scan = Some(scan);
-        let found = findings::all(&self.cluster, &rows::groups(&self.cluster));
-        self.state.observe_cluster(&self.cluster, found, &[], &self.policy, at);
+        self.state.observe_cluster(&self.cluster, &self.policy, at);
         while let Some(notice) = self.state.outbox.due(RECEIVER, at).and_then(|due| due.notice()).cloned() {
             self.state.complete(RECEIVER, 1, &Ok(()), at);
             let Problem { id, severity, cause, effects, .. } = notice.problem;
@@ -177,6 +177,7 @@ fn waiting(world: &World, scan: &Scan) -> ByPartition<Waiting> {
             looked: ms(world.now),
             held_by: p.open_from.filter(|from| p.committed >= Some(*from)).map(|_| "transaction t".to_owned()),
             activity: Some(scan.activity(world, slot)),
+            ..Waiting::default()
         };
         all.entry(p.topic.to_owned()).or_default().insert(p.index, waiting);
     }

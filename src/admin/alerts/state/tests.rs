@@ -5,6 +5,7 @@ use crate::FindingPattern;
 use crate::outbox::MAX_AGE_MS;
 use crate::tracker::MAX_PER_FAMILY;
 use logbus_findings::{Kind, Severity};
+use logbus_model::SuggestedCommand;
 
 const START: i64 = 1_790_000_000_000;
 const NOTHING: [&str; 0] = [];
@@ -19,7 +20,7 @@ fn finding(text: &str) -> Finding {
         Err(_) => Subject::Group(subject.to_owned()),
     };
     let kind: Kind = *Kind::ALL.iter().find(|known| known.name() == kind).unwrap();
-    Finding::new(kind, subject, severity, format!("cause of {id}"), "logbus health")
+    Finding::new(kind, subject, severity, format!("cause of {id}"), SuggestedCommand::new("health"))
 }
 
 /// A daemon with a delay of two minutes and the receiver `hook`, which observes every five seconds.
@@ -331,8 +332,8 @@ fn a_stored_file_with_partitions_connect_clusters_and_a_teams_mute_opens() {
         is_uncommitted: false,
         reason: None,
     };
-    let outage =
-        Finding::new(Kind::ConnectUnreachable, subject, Severity::Fail, "refused".into(), "logbus connect list");
+    let next = SuggestedCommand::new("connect list");
+    let outage = Finding::new(Kind::ConnectUnreachable, subject, Severity::Fail, "refused".into(), next);
     let findings =
         [Finding { evidence, ..finding("group-stalled:billing") }, finding("unread-deleted:billing"), outage];
     let seen =

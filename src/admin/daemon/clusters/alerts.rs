@@ -1,21 +1,20 @@
-//! Feeds the daemon's findings to a cluster's alerts.
+//! Feeds the daemon's snapshot to a cluster's alerts.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::monitor::Monitor;
 use logbus_alerts::Alerter;
-use logbus_watch::{findings, rows};
 
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Evaluates the findings once per poll interval, until the monitor stops.
+/// Evaluates the snapshot once per poll interval, until the monitor stops.
 pub(super) async fn feed(monitor: Arc<Monitor>, alerter: Arc<Alerter>) {
+    monitor.restore_findings(alerter.open_findings());
+
     loop {
-        let report = monitor.health.latest();
-        let checks = report.as_ref().and_then(|report| report.checks.as_deref().ok()).unwrap_or_default();
         let interval = monitor.read(|snapshot| {
-            alerter.observe(snapshot, findings::all(snapshot, &rows::groups(snapshot)), checks);
+            alerter.observe(snapshot);
             snapshot.interval
         });
         tokio::select! {

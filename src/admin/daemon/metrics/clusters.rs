@@ -17,7 +17,7 @@ mod tests;
 mod topics;
 mod view;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 pub(super) use view::is_up;
 
@@ -27,6 +27,7 @@ use super::positions;
 use super::prometheus::{Kind, Metric, Page, Samples};
 use crate::clusters::ManagedCluster;
 use crate::clusters::monitor::Monitor;
+use logbus_findings::Evaluation;
 use logbus_watch::parts::Part;
 use logbus_watch::samples::{BrokerSample, GroupOffset, GroupSample, PartitionSample, TopicSample};
 
@@ -113,7 +114,7 @@ pub(super) fn families(exporters: &[String], with_partitions: bool) -> Vec<&'sta
 /// Returns the metrics of Kafka Connect for a broker's own metrics, which have no label `cluster`.
 pub(super) fn connectors(managed: &ManagedCluster) -> Vec<String> {
     let mut page = Page::default();
-    View::read(managed, &managed.own.monitor, |view| {
+    View::read(managed, &managed.own.monitor, Arc::default(), |view| {
         for Family { metric, source } in connect::FAMILIES {
             source.render(view, None, &mut page.samples(metric));
         }
@@ -133,6 +134,8 @@ pub(super) enum Visibility {
 pub(super) struct Scrape {
     families: Vec<&'static Family>,
     clusters: Vec<(Arc<ManagedCluster>, Visibility)>,
+    /// The evaluation of each cluster, once a family has needed it.
+    evaluations: Vec<Arc<OnceLock<Evaluation>>>,
     /// The number of pairs of a family and a cluster that are complete.
     done: usize,
     /// The last topic or group that was rendered for the current pair.
@@ -142,11 +145,9 @@ pub(super) struct Scrape {
 }
 
 impl Scrape {
-    pub(super) const fn new(
-        families: Vec<&'static Family>,
-        clusters: Vec<(Arc<ManagedCluster>, Visibility)>,
-    ) -> Scrape {
-        Scrape { families, clusters, done: 0, resume_after: None, described: "" }
+    pub(super) fn new(families: Vec<&'static Family>, clusters: Vec<(Arc<ManagedCluster>, Visibility)>) -> Scrape {
+        let evaluations = clusters.iter().map(|_| Arc::default()).collect();
+        Scrape { families, clusters, evaluations, done: 0, resume_after: None, described: "" }
     }
 }
 
@@ -163,8 +164,10 @@ impl Iterator for Scrape {
             match visibility {
                 Visibility::Snapshot(monitor) => {
                     let after = self.resume_after.take();
-                    self.resume_after =
-                        View::read(managed, monitor, |view| source.render(view, after.as_deref(), &mut samples));
+                    let evaluation = Arc::clone(&self.evaluations[self.done % self.clusters.len()]);
+                    self.resume_after = View::read(managed, monitor, evaluation, |view| {
+                        source.render(view, after.as_deref(), &mut samples)
+                    });
                 }
                 Visibility::OnlyDown if metric.name == state::UP => samples.add(&[], 0.0),
                 Visibility::OnlyDown => {}

@@ -44,7 +44,7 @@ impl Groups {
         batch.push_many(false, "groups gained members", gained);
     }
 
-    pub(super) fn update_problems(&mut self, verdicts: impl Iterator<Item = GroupVerdict>, batch: &mut Batch) {
+    pub(super) fn update_problems<'a>(&mut self, verdicts: impl Iterator<Item = &'a GroupVerdict>, batch: &mut Batch) {
         let mut started = Vec::new();
         let mut ended = Vec::new();
         for verdict in verdicts {
@@ -63,7 +63,7 @@ impl Groups {
                 (Some(was), None) => (&mut ended, format!("group {} is no longer {}", verdict.group, was.label())),
                 _ => (&mut started, verdict.sentence()),
             };
-            events.push((verdict.group, change.dated(text)));
+            events.push((verdict.group.clone(), change.dated(text)));
         }
         batch.push_many(true, "groups need attention", started);
         batch.push_many(false, "groups have recovered", ended);

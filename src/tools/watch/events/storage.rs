@@ -4,13 +4,8 @@ use std::collections::BTreeMap;
 
 use super::debounce::{Debounced, Hold};
 use super::{Batch, PROBLEM_HOLD_MS, RECOVERY_HOLD_MS};
-use crate::findings::of_cluster;
-use crate::merge::find_group;
-use crate::parts::Part;
-use crate::snapshot::ClusterSnapshot;
-use logbus_findings::{FindingId, Kind, Subject};
-use logbus_model::{CollectRows as _, format::grouped, plural};
-use logbus_ops::health::Level;
+use logbus_findings::{Evaluation, FindingId, Kind};
+use logbus_model::CollectRows as _;
 
 /// Time after which a finding that has ended is forgotten.
 const FORGET_AFTER_MS: i64 = 3_600_000;
@@ -20,30 +15,35 @@ const FORGET_AFTER_MS: i64 = 3_600_000;
 pub(super) struct Storage(BTreeMap<FindingId, (Debounced<bool>, i64)>);
 
 impl Storage {
-    pub(super) fn update(&mut self, cluster: &ClusterSnapshot, batch: &mut Batch) {
-        let found = of_cluster(cluster).into_iter().filter(|finding| end_of(&finding.id).is_some());
-        let found: BTreeMap<_, _> = found.map(|finding| (finding.id.clone(), finding)).to_map();
-        found.keys().for_each(|id| self.0.entry(id.clone()).or_default().1 = batch.at);
-        // A full disk stops growing, which is no good news.
-        let has_filled = |id: &FindingId| {
-            id.kind == Kind::DiskFilling && found.contains_key(&FindingId { kind: Kind::DiskFull, ..id.clone() })
-        };
+    pub(super) fn update(&mut self, evaluation: &Evaluation, batch: &mut Batch) {
+        let current = evaluation.findings.iter().filter(|finding| finding.is_current);
+        let current: BTreeMap<_, _> = current.map(|finding| (&finding.id, finding)).to_map();
+        for id in current.keys().filter(|id| end_of(id).is_some()) {
+            self.0.entry((*id).clone()).or_default().1 = batch.at;
+        }
+
         let mut started = Vec::new();
         let mut ended = Vec::new();
         for (id, (state, _)) in &mut self.0 {
-            if let Some(finding) = found.get(id) {
+            let of_subject = |kind| current.get(&FindingId { kind, subject: id.subject.clone() });
+            // A full disk stops growing, and lost records no longer expire. Neither is good news.
+            let has_filled = id.kind == Kind::DiskFilling && of_subject(Kind::DiskFull).is_some();
+            let loss = if id.kind == Kind::UnreadExpiring { of_subject(Kind::UnreadDeleted) } else { None };
+
+            if let Some(finding) = of_subject(id.kind) {
                 let change = state.observe(true, batch.at, Hold::Worse(PROBLEM_HOLD_MS));
                 started.extend(change.map(|_| (id.to_string(), finding.to_string())));
-            } else if let Some(loss) = loss_of(cluster, id) {
+            } else if let Some(loss) = loss {
                 let change = state.observe(false, batch.at, Hold::Other(PROBLEM_HOLD_MS));
-                started.extend(change.map(|_| (id.to_string(), loss)));
-            } else if is_measured(cluster, id) && !has_filled(id) {
+                started.extend(change.map(|_| (id.to_string(), loss.cause.clone())));
+            } else if evaluation.clears(id) && !has_filled {
                 let change = state.observe(false, batch.at, Hold::Other(RECOVERY_HOLD_MS));
                 ended.extend(change.zip(end_of(id)).map(|(change, text)| (id.to_string(), change.dated(text))));
             } else {
                 state.interrupt();
             }
         }
+
         let known = std::mem::take(&mut self.0).into_iter();
         self.0 = known.filter(|(_, (_, seen_at))| batch.at - *seen_at < FORGET_AFTER_MS).to_map();
         batch.push_many(true, "problems began", started);
@@ -75,49 +75,23 @@ fn end_of(FindingId { kind, subject }: &FindingId) -> Option<String> {
     })
 }
 
-/// Describes the loss, if a group's forecast has ended because it came true.
-fn loss_of(cluster: &ClusterSnapshot, id: &FindingId) -> Option<String> {
-    let Subject::Group(group) = &id.subject else { return None };
-    let offsets = &find_group(&cluster.snapshot.groups, group)?.offsets;
-    let lost: i64 = offsets.iter().filter_map(|offset| Some((offset.start? - offset.committed?).max(0))).sum();
-    (lost > 0).then(|| format!("group {group} lost {}", plural(grouped(lost), "unread record")))
-}
-
-/// Returns whether the absence of the finding is evidence.
-fn is_measured(cluster: &ClusterSnapshot, id: &FindingId) -> bool {
-    match &id.subject {
-        _ if id.kind.is_from_notices() => cluster.are_notices_known(),
-        Subject::Cluster => cluster.are_uploads_known(),
-        Subject::Broker(id) => {
-            let mut brokers = cluster.snapshot.brokers.iter();
-            cluster.is_fresh(Part::Sizes) && brokers.any(|b| b.id == *id && b.out.is_none() && b.log_bytes.is_some())
-        }
-        Subject::Group(id) => find_group(&cluster.snapshot.groups, id).is_some_and(|group| {
-            cluster.is_fresh(Part::Groups)
-                && group.offsets.iter().all(|offset| offset.untold.is_none())
-                && cluster.group_verdict(group).level() != Level::Unknown
-        }),
-        _ => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::parts::{PartData, Poll, Sizes};
-    use crate::samples::{BrokerSample, GroupOffset, GroupSample};
+    use logbus_findings::{Finding, Severity, Snapshot, Subject};
 
-    /// Returns the events of the minute after a reported finding has gone.
-    fn after(kind: Kind, subject: Subject, full_disk: Option<u8>) -> Vec<(bool, String)> {
-        let mut cluster = ClusterSnapshot::default();
-        cluster.apply(Poll::new(Part::Sizes, 0, 0, Ok(PartData::Sizes(Sizes::default()))));
-        cluster.snapshot.brokers = vec![BrokerSample { id: 1, log_bytes: Some(1), full_disk, ..Default::default() }];
-        let offsets = vec![GroupOffset { committed: Some(1), start: Some(100), ..Default::default() }];
-        cluster.snapshot.groups = vec![GroupSample { id: "g".into(), offsets, ..Default::default() }];
+    /// Returns the events of the minute after a reported finding has gone, or given way to another kind.
+    fn after(kind: Kind, subject: Subject, successor: Option<Kind>) -> Vec<(bool, String)> {
+        let mut input = Snapshot::default();
+        input.groups.followed.is_listing_complete = true;
+        let mut evaluation = input.evaluate();
+        let finding = |kind| Finding::new(kind, subject.clone(), Severity::Fail, "it came true".to_owned(), "");
+        evaluation.findings.extend(successor.map(finding));
+
         let mut storage = Storage([(FindingId { kind, subject }, (Debounced::new(true), 0))].into());
         let mut batch = Batch { at: 0, events: Vec::new() };
         while batch.at < 60_000 {
-            storage.update(&cluster, &mut batch);
+            storage.update(&evaluation, &mut batch);
             batch.at += 5_000;
         }
         batch.events
@@ -125,9 +99,9 @@ mod tests {
 
     #[test]
     fn a_forecast_that_comes_true_is_not_a_recovery() {
-        let lost = after(Kind::UnreadExpiring, Subject::Group("g".into()), None);
-        assert_eq!(lost, [(true, "group g lost 99 unread records".to_owned())]);
-        assert!(matches!(after(Kind::DiskFilling, Subject::Broker(1), Some(100))[..], [(true, _)]));
-        assert!(matches!(after(Kind::DiskFilling, Subject::Broker(1), None)[..], [(false, _)]));
+        let expiring = |successor| after(Kind::UnreadExpiring, Subject::Group("g".into()), successor);
+        assert_eq!(expiring(Some(Kind::UnreadDeleted)), [(true, "it came true".to_owned())]);
+        assert!(matches!(expiring(None)[..], [(false, _)]));
+        assert!(matches!(after(Kind::DiskFilling, Subject::Broker(1), Some(Kind::DiskFull))[..], [(true, _)]));
     }
 }

@@ -76,7 +76,7 @@ fn group_events(conditions: &[(Condition, usize)]) -> Vec<String> {
             status: condition.status(),
             ..GroupVerdict::unknown("g", condition.label().to_owned())
         };
-        groups.update_problems([verdict].into_iter(), &mut batch);
+        groups.update_problems([&verdict].into_iter(), &mut batch);
         batch.at += 1_000;
     }
     batch.events.into_iter().map(|(_, text)| text).collect()

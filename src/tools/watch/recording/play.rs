@@ -10,7 +10,7 @@ use super::patch::{apply, apply_to_list};
 use super::{Line, Recording, version_1};
 use crate::ClusterSnapshot;
 use crate::group_details::GroupDetails;
-use crate::parts::PollStatus;
+use crate::parts::{Part, PollStatus};
 use crate::samples::Snapshot;
 
 /// A seek starts this many milliseconds early, because rates and sparklines need the last few minutes.
@@ -50,7 +50,9 @@ impl Player {
         let before = |time: i64| self.recording.chapters.partition_point(|c| c.from <= time).saturating_sub(1);
         let start = before(to - LOOKBACK_MS);
         if self.at.is_none_or(|at| to < at) || start > self.chapter {
+            let thresholds = snapshot.thresholds();
             *snapshot = ClusterSnapshot::default();
+            snapshot.set_thresholds(thresholds);
             self.open(start, snapshot);
         }
         self.at = Some(to);
@@ -139,9 +141,15 @@ fn apply_line(snapshot: &mut ClusterSnapshot, line: Line) -> serde_json::Result<
         }
     }
     line.events.into_iter().for_each(|incident| snapshot.note(incident));
-    line.parts.into_iter().for_each(|part| snapshot.update_history(part, line.at));
+    line.parts.iter().for_each(|part| snapshot.update_history(*part, line.at));
     line.lost.into_iter().for_each(|part| snapshot.mark_gap(part));
     snapshot.now = snapshot.now.max(line.at);
+
+    let has_polled_groups = line.parts.contains(&Part::Groups) || line.lost == Some(Part::Groups);
+    if has_polled_groups && snapshot.are_open_findings_due() {
+        // The recording has the events.
+        snapshot.advance_open_findings();
+    }
     Ok(())
 }
 

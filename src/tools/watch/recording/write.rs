@@ -16,9 +16,10 @@ use crate::events::{Incident, append};
 use crate::forecasts::Forecasts;
 use crate::group_details::GroupDetails;
 use crate::inventory::Inventory;
-use crate::inventory::survey::SurveyResult;
+use crate::inventory::survey::SurveyPoll;
 use crate::parts::{Part, Poll, PollStatus};
 use crate::samples::Snapshot;
+use logbus_findings::Thresholds;
 use logbus_findings::notices::Notices;
 use logbus_lag::Policy;
 use logbus_ops::tiering::Tiers;
@@ -123,6 +124,13 @@ impl Recorder {
         self
     }
 
+    /// Applies the thresholds of the live session to the recorded events.
+    #[must_use]
+    pub fn with_thresholds(mut self, thresholds: Thresholds) -> Recorder {
+        self.snapshot.set_thresholds(thresholds);
+        self
+    }
+
     pub(crate) fn record_poll(&mut self, poll: Poll) -> io::Result<Vec<u8>> {
         let part = poll.part;
         let succeeded = poll.answer.is_ok();
@@ -150,9 +158,9 @@ impl Recorder {
         self.write_line(None)
     }
 
-    pub(crate) fn take_survey(&mut self, result: SurveyResult) -> io::Result<Vec<u8>> {
-        self.survey = serde_json::to_value(&result)?;
-        self.snapshot.history.survey = Some(result);
+    pub(crate) fn take_survey(&mut self, poll: SurveyPoll) -> io::Result<Vec<u8>> {
+        self.snapshot.take_survey(poll);
+        self.survey = serde_json::to_value(&self.snapshot.history.survey)?;
         self.write_line(None)
     }
 

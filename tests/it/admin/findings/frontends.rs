@@ -1,7 +1,9 @@
 //! Reads the findings of one cluster from every frontend.
 
+mod levels;
+
 use std::collections::BTreeSet;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use logbus_findings::Kind;
 use serde_json::Value;
@@ -100,10 +102,14 @@ impl Frontends {
     }
 
     pub fn run(&self, words: &str) -> CommandResult {
+        command_result(self.command(words).output().unwrap())
+    }
+
+    fn command(&self, words: &str) -> Command {
         let mut command = logbus(words.split(' '));
         command.arg("--command-config").arg(self.client_file.path());
         command.env("LOGBUS_BOOTSTRAP_SERVER", &self.bootstrap).env("LOGBUS_CONNECT_URL", self.connect.url());
-        command_result(command.output().unwrap())
+        command
     }
 
     /// Runs a command, and asserts that it succeeds.
@@ -124,11 +130,7 @@ impl Frontends {
             Frontend::RestPicture => list(self.daemon.get("/v3/clusters/c/picture").body, "/findings")?,
             Frontend::RestHealth => list(self.daemon.get("/v3/clusters/c/health").body, "/findings")?,
             Frontend::Metrics => self.daemon.get("/metrics").body.lines().filter_map(finding_in_metric).collect(),
-            Frontend::Top => {
-                let mut replay = logbus(["top", "--once", "-o", "json", "--replay"]);
-                let output = replay.arg(self.daemon.directory().join("top")).output().unwrap();
-                list(command_result(output).out, "/data/findings")?
-            }
+            Frontend::Top => list(self.replay(), "/data/findings")?,
             Frontend::Health => {
                 let checks = list(self.run(&self.health_command).out, "/data")?;
                 checks.iter().flat_map(|check| check["findings"].as_array().unwrap().clone()).collect()
@@ -145,7 +147,14 @@ impl Frontends {
         Some(lines.filter(|line| !ignored.contains(&kind_of(line))).collect())
     }
 
-    /// Waits until each frontend reports exactly those of the findings that the table of incidents assigns to it.
+    /// Returns the last frame that `top` has recorded.
+    fn replay(&self) -> String {
+        let mut replay = logbus(["top", "--once", "-o", "json", "--replay"]);
+        command_result(replay.arg(self.daemon.directory().join("top")).output().unwrap()).out
+    }
+
+    /// Waits until each frontend reports exactly those of the findings that the table of incidents assigns to it,
+    /// and all that report them give the same overall level.
     pub fn agree_on(&self, findings: &[&str]) -> Compared {
         let kinds = Vec::from_iter(findings.iter().map(|finding| kind_of(finding)));
         let ignored = Vec::from_iter(OF_THE_MACHINE.into_iter().filter(|kind| !kinds.contains(kind)));
@@ -175,6 +184,9 @@ impl Frontends {
                 String::from_iter(all.iter().map(describe))
             );
         }
+
+        let reports_all = |frontend: Frontend| kinds.iter().all(|kind| frontends_of(*kind).contains(&frontend));
+        self.agree_on_level(findings, reports_all);
 
         for finding in share_of(Frontend::Health) {
             self.check_runbook(id_of(&finding));

@@ -224,6 +224,19 @@ pub fn a_backlog_exceeds_the_retention_size() -> Outcome {
 
 #[test]
 #[ignore = "slow: make test-full"]
+fn a_forecast_alone_makes_the_level_a_warning() {
+    let (broker, frontends) = start();
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &["retention.ms=14400000"]);
+    assert_eq!(client.produce("t", 0, batch(BuilderOptions::default(), 10, 7 * HOUR_MS / 2)).error_code, 0);
+    consume_and_leave(&broker.bootstrap(), 1);
+
+    frontends.tool("groups declare g --service --limit 26h");
+    frontends.agree_on(&["warn unread-expiring:g"]);
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
 fn a_consumer_that_has_jumped_over_deleted_records_is_found_although_it_has_no_lag() {
     let (broker, frontends) = start();
     let client = TestClient::connect(&broker.bootstrap());

@@ -90,6 +90,7 @@ incidents! {
         CompactionStalled in CLUSTER => retention::one_replica_is_not_compacted,
         ProducerIdsGrowing in CLUSTER => retention::each_record_has_a_new_producer,
         InternalTopicAtRisk in CLUSTER => retention::the_offsets_topic_has_one_replica,
+        StateTopicNotCompacted in CLUSTER => retention::the_schemas_topic_has_a_retention,
 
         LogDirOffline in CLUSTER => storage::a_log_directory_cannot_be_opened,
         PartitionsOffline in CLUSTER => storage::the_only_replica_is_on_an_unmounted_disk,

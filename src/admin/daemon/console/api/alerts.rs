@@ -17,8 +17,8 @@ use logbus_findings::{FindingId, Subject};
 use logbus_grants::{Privilege, Resource, Role};
 use logbus_model::acl::Operation;
 use logbus_ops::times::{parse_duration, parse_time, rfc3339};
+use logbus_watch::ClusterSnapshot;
 use logbus_watch::poller::now_ms;
-use logbus_watch::{ClusterSnapshot, findings, rows};
 
 const OPERATE: Privilege = Privilege::Change(Role::Operator);
 
@@ -46,8 +46,8 @@ async fn visible_report(state: &ClusterContext) -> ApiResult<Option<Report>> {
         state.data.monitor.read(|snapshot| {
             report.retain(|id| is_visible(snapshot, id));
             if state.grants.is_partial() {
-                let mut findings = findings::all(snapshot, &rows::groups(snapshot));
-                findings.extend(snapshot.group_verdicts().filter_map(|verdict| verdict.outage));
+                let evaluation = snapshot.evaluate();
+                let findings = [evaluation.findings, evaluation.effects].concat();
                 report.retain_own(|subject| allows(state, Privilege::See, subject), &findings);
             }
         });

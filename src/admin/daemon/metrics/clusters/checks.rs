@@ -1,24 +1,18 @@
 //! The checks of `logbus health` and the findings as metrics.
 
-use std::collections::BTreeSet;
-
 use super::Source::{Cluster, Total};
 use super::view::View;
 use super::{Family, gauge};
 use crate::metrics::prometheus::{Samples, flag};
-use logbus_findings::{Check, CheckId, Finding, Kind, Subject};
-use logbus_model::CollectRows as _;
+use logbus_findings::{Check, CheckId, Finding};
 use logbus_ops::health::{Level, Unit};
-use logbus_watch::inventory::survey::connectors_check;
-use logbus_watch::parts::Part;
-use logbus_watch::rows;
-use logbus_watch::status::{Status, Surveys};
+use logbus_watch::inventory::survey;
 
 pub(super) const FAMILIES: &[Family] = &[
     gauge(
         "logbus_health_up",
         "1 if there is a recent result of the health checks, otherwise 0.",
-        Total(|view| Some(flag(!last_run(view).is_empty()))),
+        Total(|view| Some(flag(has_survey(view)))),
     ),
     gauge(
         "logbus_health_age_seconds",
@@ -38,12 +32,12 @@ pub(super) const FAMILIES: &[Family] = &[
     gauge(
         "logbus_health_check_value",
         "The value that a health check measured.",
-        Cluster(|view, out| checks(view).iter().for_each(|check| out.add_known(&labels(check), check.value))),
+        Cluster(|view, out| checks(view).for_each(|check| out.add_known(&labels(check), check.value))),
     ),
     gauge(
         "logbus_health_check_limit",
         "The threshold of a health check.",
-        Cluster(|view, out| checks(view).iter().for_each(|check| out.add(&labels(check), check.limit))),
+        Cluster(|view, out| checks(view).for_each(|check| out.add(&labels(check), check.limit))),
     ),
     gauge(
         "logbus_health_check_info",
@@ -63,7 +57,8 @@ pub(super) const FAMILIES: &[Family] = &[
 ];
 
 fn forecasts(view: &View<'_>, out: &mut Samples<'_>) {
-    for finding in view.cluster.forecasts().filter(|_| view.is_up) {
+    let current = view.evaluation().findings.iter().filter(|finding| finding.is_current);
+    for finding in current.filter(|finding| finding.forecast_ms().is_some()) {
         let id = finding.id.to_string();
         let subject = finding.id.subject.to_string();
         let labels = [("id", &*id), ("kind", finding.id.kind.name()), ("subject", &subject)];
@@ -72,33 +67,26 @@ fn forecasts(view: &View<'_>, out: &mut Samples<'_>) {
 }
 
 fn findings(view: &View<'_>, out: &mut Samples<'_>) {
-    let groups = if view.is_current(Part::Groups) { rows::groups(view.cluster) } else { Vec::new() };
-    let current_connectors: BTreeSet<String> = view.cluster.current_connectors().map(|each| each.id()).to_set();
-    for Finding { id, severity, .. } in logbus_watch::findings::all(view.cluster, &groups) {
-        // The last known state is not a measurement.
-        let is_current = match &id.subject {
-            Subject::Connector(id) => current_connectors.contains(id),
-            _ => view.is_up || id.kind == Kind::ClusterUnreachable,
-        };
-        if is_current {
-            let subject = id.subject.to_string();
-            let level = name(severity.level());
-            out.add(&[("id", &id.to_string()), ("kind", id.kind.name()), ("subject", &subject), ("level", level)], 1.0);
-        }
+    // A finding lasts until it is cleared. But a cluster that is down has no values from before.
+    let findings = view.evaluation().findings.iter().filter(|finding| view.is_up || finding.is_current);
+    for Finding { id, severity, .. } in findings {
+        let subject = id.subject.to_string();
+        let level = name(severity.level());
+        out.add(&[("id", &id.to_string()), ("kind", id.kind.name()), ("subject", &subject), ("level", level)], 1.0);
     }
 }
 
-/// Returns the checks of the last run, and that of the connectors, which is evaluated from their latest poll.
-fn checks(view: &View<'_>) -> Vec<Check> {
-    let connectors = connectors_check(view.cluster);
-    let is_other = |check: &&Check| connectors.as_ref().is_none_or(|connectors| connectors.id != check.id);
+/// Returns the checks. Without a survey, there is only that of the connectors, which needs none.
+fn checks<'a>(view: &'a View<'_>) -> impl Iterator<Item = &'a Check> {
+    let has_survey = has_survey(view);
     // `logbus_group_verdict` has the groups. As a check, they would also trigger the critical alert for failed checks.
-    let is_exported = |check: &&Check| is_other(check) && check.id != CheckId::Groups;
-    last_run(view).iter().filter(is_exported).chain(&connectors).cloned().collect()
+    let exported = view.evaluation().checks.iter().filter(|check| check.id != CheckId::Groups);
+    exported.filter(move |check| has_survey || check.id == CheckId::Connectors)
 }
 
-fn last_run<'a>(view: &'a View<'_>) -> &'a [Check] {
-    view.health.as_ref().and_then(|report| report.checks.as_deref().ok()).unwrap_or_default()
+/// A survey from before an outage does not count.
+fn has_survey(view: &View<'_>) -> bool {
+    view.is_up && survey::current(view.cluster).is_some()
 }
 
 pub(super) const fn name(level: Level) -> &'static str {
@@ -121,8 +109,8 @@ const fn labels(check: &Check) -> [(&'static str, &'static str); 2] {
 }
 
 fn overall_level(view: &View<'_>, out: &mut Samples<'_>) {
-    let status = Status::of(view.cluster, &rows::groups(view.cluster), Surveys::Required);
-    out.add_state(&[], "level", &["ok", "warn", "fail", "unknown"], name(status.overall.level));
+    let level = view.evaluation().overall(false).level;
+    out.add_state(&[], "level", &["ok", "warn", "fail", "unknown"], name(level));
 }
 
 fn levels(view: &View<'_>, out: &mut Samples<'_>) {
@@ -132,10 +120,10 @@ fn levels(view: &View<'_>, out: &mut Samples<'_>) {
 }
 
 fn details(view: &View<'_>, out: &mut Samples<'_>) {
-    for check in checks(view).iter().filter(|check| matches!(check.level, Level::Fail | Level::Warn)) {
-        let next = check.next.as_deref().unwrap_or_default();
+    for check in checks(view).filter(|check| matches!(check.level, Level::Fail | Level::Warn)) {
+        let next = check.next.as_ref().map(ToString::to_string).unwrap_or_default();
         out.add(
-            &[("check", check.title()), ("level", name(check.level)), ("detail", &check.detail), ("next", next)],
+            &[("check", check.title()), ("level", name(check.level)), ("detail", &check.detail), ("next", &next)],
             1.0,
         );
     }

@@ -149,5 +149,7 @@ fn a_failed_task_is_reported_with_its_cause_until_connect_stops_responding() {
     cluster.take_connectors(None, Err("connection refused".into()), cluster.now);
     assert_eq!(samples(&cluster, "connect_up"), ["0"]);
     assert_eq!(samples(&cluster, "task_state"), [""; 0]);
-    assert!(samples(&cluster, "check_level").contains(&r#"{check="failed connectors",level="unknown"} 1"#.into()));
+    // The failure lasts until Connect shows that it is over, so an alert on these does not resolve.
+    assert!(samples(&cluster, "check_level").contains(&r#"{check="failed connectors",level="fail"} 1"#.into()));
+    assert!(samples(&cluster, "finding").iter().any(|sample| sample.contains("connector-failed:files")));
 }

@@ -1,12 +1,13 @@
 //! The data of a cluster that is current enough to be exported.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::clusters::ManagedCluster;
 use crate::clusters::health::HealthReport;
 use crate::clusters::monitor::Monitor;
 use crate::clusters::probe::Probe;
 use logbus_alerts::Alerter;
+use logbus_findings::Evaluation;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::partition::Trust;
 use logbus_watch::parts::Part;
@@ -32,14 +33,21 @@ pub(super) struct View<'a> {
     pub(super) probe: &'a Probe,
     pub(super) alerter: Option<&'a Alerter>,
     current: Vec<Part>,
+    /// The evaluation, which all families of a scrape share.
+    evaluation: Arc<OnceLock<Evaluation>>,
 }
 
 impl<'a> View<'a> {
-    pub(super) fn read<T>(managed: &ManagedCluster, monitor: &Monitor, read: impl FnOnce(&View<'_>) -> T) -> T {
+    pub(super) fn read<T>(
+        managed: &ManagedCluster,
+        monitor: &Monitor,
+        evaluation: Arc<OnceLock<Evaluation>>,
+        read: impl FnOnce(&View<'_>) -> T,
+    ) -> T {
         let health = monitor.health.latest();
         // Alerts are about the whole cluster.
         let alerter = managed.alerter.as_deref().filter(|_| std::ptr::eq(monitor, &*managed.own.monitor));
-        monitor.read(|cluster| read(&View { alerter, ..View::new(cluster, health, &managed.probe) }))
+        monitor.read(|cluster| read(&View { alerter, evaluation, ..View::new(cluster, health, &managed.probe) }))
     }
 
     pub(super) fn new(cluster: &'a ClusterSnapshot, health: Option<Arc<HealthReport>>, probe: &'a Probe) -> View<'a> {
@@ -53,7 +61,12 @@ impl<'a> View<'a> {
             probe,
             alerter: None,
             current,
+            evaluation: Arc::default(),
         }
+    }
+
+    pub(super) fn evaluation(&self) -> &Evaluation {
+        self.evaluation.get_or_init(|| self.cluster.evaluate())
     }
 
     pub(super) fn is_current(&self, part: Part) -> bool {
