@@ -152,7 +152,7 @@ fn stored_surveys_with_and_without_the_content_give_their_finding() {
             "content":{"log_dir":"/data","topic":"t","topic_bytes":1073741824,"bytes_per_second":1048576,"client":"c"},
             "fix":{"type":"move_partitions","topic":"t","partitions":[0],"onto":[5]}}"#,
     );
-    assert_eq!(new.effects, ["topic t has 1.0 GiB on it and grows by 1.0 MiB/s (written by client c)"]);
+    assert_eq!(new.effects, ["topic t has 1.0 GiB on it and grows by 1.0 MB/s (written by client c)"]);
     assert!(matches!(new.next.fix(), Some(Fix::MovePartitions { .. })));
     assert_eq!(serde_json::to_value(&new.evidence).unwrap()["client"], "c");
 }
