@@ -3,28 +3,37 @@
 mod cause;
 pub mod declare;
 pub mod details;
+mod loss;
 mod subscriptions;
+mod summary;
+mod topics;
 
 use serde::Serialize;
 
 use self::cause::Case;
-use self::details::Details;
+use self::details::{BlockingRecord, DepartureCause, Details};
 use crate::cluster::count;
-use crate::group_lag::TopicVerdict;
-use crate::group_loss;
-use crate::{Evidence, Finding, Kind, Severity, Subject};
+use crate::survey::Survey;
+use crate::{Evidence, Finding, Fix, Kind, Next, Severity, Subject};
 use logbus_forecast::RetentionPolicy;
-use logbus_lag::{Age, AgeSource, Assessment, Doubt, Excuse, Expectation, Policy, Role, Status, Supervision};
+use logbus_lag::{
+    Age, AgeSource, Assessment, Doubt, Excuse, Expectation, PROMPT_MS, Policy, Role, Status, Supervision,
+};
 use logbus_model::{SuggestedCommand, format};
 use logbus_ops::health::{Level, Unit};
-use logbus_ops::lag::{PAUSED, describe_rewind, gap_hint};
+use logbus_ops::lag::{PAUSED, describe_rewind, describe_standstill, gap_hint};
 
 pub use self::cause::{Cause, Reason};
 pub use self::subscriptions::Overlap;
+pub(crate) use self::summary::{and_more, unanswered};
+pub use self::summary::{left_out, undecided};
+pub use self::topics::TopicVerdict;
 pub use logbus_lag::Condition;
 
 /// The advice for a group that has a large lag and no known problem.
 pub(crate) const CATCH_UP_ADVICE: &str = "check that its consumers are running, and let them catch up or add more";
+/// Members that have timed out this often interrupt their group, even if it catches up in between.
+const MIN_TIMEOUTS: usize = 3;
 
 /// Converts a status to the level of a health check.
 pub const fn level_of(status: Status) -> Level {
@@ -159,14 +168,65 @@ pub struct GroupVerdict {
 }
 
 /// All that is known about a group.
-#[derive(Clone, Copy)]
 struct Group<'a> {
     id: &'a str,
     states: &'a [PartitionState<'a>],
     details: Details<'a>,
+    record: Option<BlockingRecord>,
+}
+
+impl<'a> Group<'a> {
+    fn new(id: &'a str, states: &'a [PartitionState<'a>], details: Details<'a>) -> Group<'a> {
+        Group { id, states, details, record: cause::find_blocking_record(states, details) }
+    }
+
+    /// Returns a problem that lasts while members come and go, so that the condition of the moment does not show it.
+    fn lasting_problem(&self, states: &'a [PartitionState<'a>], expectation: Expectation) -> Option<Worst<'a>> {
+        let is_due = |state: &&PartitionState<'_>| {
+            let Assessment { age, condition, excuse, .. } = state.assessment;
+            let is_within_limit = expectation.is_explicit && age.is_some_and(|age| age.ms <= expectation.limit_ms);
+            let is_excused = is_within_limit || matches!(excuse, Some(Excuse::Paused | Excuse::NeverCommitted));
+            condition > Condition::Idle && !is_excused
+        };
+        let mut due = states.iter().filter(is_due);
+
+        if let Some(record) = &self.record {
+            let blocked = due.find(|state| (state.topic, state.partition) == (&*record.topic, record.partition))?;
+            let has_failure = states.iter().any(|state| state.assessment.failure.is_some());
+            let status = if has_failure { Status::Fail } else { Status::Warn };
+            return Some(Worst::at(blocked, status, Condition::Stalled, Condition::Stalled.label().to_owned()));
+        }
+
+        // The rest only keep a warning from coming and going.
+        if states.iter().any(|state| state.assessment.measured_status() >= Status::Warn) {
+            return None;
+        }
+        let is_looping = |state: &&PartitionState<'_>| state.assessment.condition == Condition::Rebalancing;
+        if let Some(state) = due.clone().filter(is_looping).find(|state| state.assessment.is_blocked) {
+            return Some(Worst::at(state, Status::Warn, Condition::Rebalancing, state.description.clone()));
+        }
+
+        let influences = self.details.influences?;
+        let lacks_acl = |state: &&PartitionState<'_>| {
+            state.assessment.condition == Condition::Inactive
+                && influences.missing_acls.iter().any(|acl| acl.topic == state.topic)
+        };
+        if let Some(state) = due.clone().find(lacks_acl) {
+            return Some(Worst::at(state, Status::Warn, Condition::Stopped, state.description.clone()));
+        }
+
+        let departures = influences.departures.as_ref()?;
+        if departures.cause == DepartureCause::Closed || departures.count < MIN_TIMEOUTS {
+            return None;
+        }
+        let time = format::millis(self.details.now_ms - departures.since_ms);
+        let text = format!("rebalancing: members timed out {} times in {time}", departures.count);
+        Some(Worst::at(due.max_by_key(|state| state.lag)?, Status::Warn, Condition::Rebalancing, text))
+    }
 }
 
 /// The partitions of a group that have the worst status and condition.
+#[derive(Clone)]
 struct Worst<'a> {
     status: Status,
     condition: Condition,
@@ -178,6 +238,8 @@ struct Worst<'a> {
     is_presumed: bool,
     /// Their names, unless they are all of the group's.
     places: String,
+    /// The description, if it is not that of the example's own condition.
+    text: Option<String>,
 }
 
 impl<'a> Worst<'a> {
@@ -198,22 +260,45 @@ impl<'a> Worst<'a> {
         let is_presumed = condition != Condition::Rewound
             && !condition.is_outage()
             && alike().all(|state| state.assessment.is_presumed);
-        Some(Worst { status, condition, example, oldest, partitions, is_presumed, places })
+        Some(Worst { status, condition, example, oldest, partitions, is_presumed, places, text: None })
+    }
+
+    fn at(example: &'a PartitionState<'a>, status: Status, condition: Condition, text: String) -> Worst<'a> {
+        let oldest = &example.assessment;
+        let places = String::new();
+        Worst { status, condition, example, oldest, partitions: 1, is_presumed: false, places, text: Some(text) }
+    }
+
+    /// Returns the same partitions without a verdict, if they are within their limit and wait for a broker.
+    fn unless_waiting_for_broker(self, details: Details<'_>) -> Worst<'a> {
+        if details.broker.is_none() || (self.status, self.condition) != (Status::Warn, Condition::Stalled) {
+            return self;
+        }
+
+        let text = Some(format!("{}{}", describe_standstill(&self.example.assessment), self.places));
+        Worst { status: Status::Unknown, condition: Condition::Pending, text, ..self }
     }
 
     fn text(&self) -> String {
         let Worst { status, condition, example, partitions, places, .. } = self;
+        if let Some(text) = &self.text {
+            return text.clone();
+        }
+
         match condition {
             _ if example.assessment.excuse == Some(Excuse::Paused) => PAUSED.to_owned(),
-            _ if *status == Status::Ok => condition.label().to_owned(),
+            _ if *status == Status::Ok && *condition != Condition::HeldBack => condition.label().to_owned(),
             Condition::Offline => format!("stalled: {} offline", count(*partitions, "partition")),
             Condition::LeaderUnreachable => format!("stalled: {} unreachable", count(*partitions, "partition")),
             Condition::Pending => match gap_hint(&example.assessment, example.topic) {
                 Some(hint) => format!("not known yet{places}; {hint}"),
+                None if example.assessment.should_run && example.assessment.idle_ms >= PROMPT_MS => {
+                    format!("{}{places}", describe_standstill(&example.assessment))
+                }
                 None => format!("not known yet{places}"),
             },
             _ if condition.status() == Status::Ok => format!("{}{places}", condition.label()),
-            Condition::Stalled if !example.assessment.has_members => {
+            Condition::Stalled if !example.assessment.has_members && *status == Status::Fail => {
                 format!("stalled: its consumer makes no progress{places}")
             }
             Condition::Rewound => format!("{}{places}", describe_rewind(&example.assessment)),
@@ -221,13 +306,30 @@ impl<'a> Worst<'a> {
         }
     }
 
-    fn cause(&self, group: Group<'_>) -> Cause {
-        let Group { id, states, details } = group;
-        Case { group: id, condition: self.condition, example: self.example, states, details }.cause()
+    fn cause(&self, group: &Group<'_>) -> Cause {
+        let Worst { condition, example, .. } = *self;
+        let is_example =
+            |record: &&BlockingRecord| (&*record.topic, record.partition) == (example.topic, example.partition);
+        let record = group.record.as_ref().filter(is_example).filter(|_| condition == Condition::Stalled);
+        Case { group: group.id, condition, example, states: group.states, details: group.details, record }.cause()
+    }
+
+    /// Returns when the wait began.
+    fn since_ms(&self, now_ms: i64) -> Option<i64> {
+        let Assessment { idle_ms, age, .. } = *self.oldest;
+        match self.condition {
+            Condition::Stopped | Condition::Stalled | Condition::HeldBack | Condition::NoCommits if idle_ms > 0 => {
+                Some(now_ms - idle_ms)
+            }
+            Condition::Rebalancing => self.oldest.rebalance_loop.map(|found| now_ms - found.seconds as i64 * 1000),
+            // A backlog began no later than its oldest record, and timestamps may be event times.
+            Condition::FallingBehind => age.filter(|age| age.source == AgeSource::Arrival).map(|age| now_ms - age.ms),
+            _ => None,
+        }
     }
 
     /// `states` are the partitions that the finding covers, which may be those of one topic.
-    fn finding(&self, whole: Group<'_>, states: &[PartitionState<'_>], expectation: Expectation) -> Option<Finding> {
+    fn finding(&self, whole: &Group<'_>, states: &[PartitionState<'_>], expectation: Expectation) -> Option<Finding> {
         let group = whole.id;
         let kind = kind_of(self.condition)?;
         let severity = Severity::of(level_of(self.status))?;
@@ -252,17 +354,16 @@ impl<'a> Worst<'a> {
                 (Kind::HighLag, cause, evidence)
             }
             _ => {
-                // The sentence about the record already names the partition, and says that the consumer is stuck.
-                let is_blocked = self.condition == Condition::Stalled && reason == Some(Reason::BlockingRecord);
-                let text = if is_blocked && partitions == 1 { self.condition.label().to_owned() } else { self.text() };
-                let cause = sentence(group, self.condition, &text);
+                let cause = sentence(group, self.condition, &self.text());
                 let is_uncommitted = example.assessment.is_uncommitted;
                 let evidence =
                     Evidence::Group { lag, topic, partition, partitions, is_presumed, is_uncommitted, reason };
                 (kind, cause, evidence)
             }
         };
-        Some(Finding { evidence, effects, ..about(group, kind, severity, with_reason(cause, why.as_deref()), next) })
+
+        let finding = about(group, kind, severity, with_reason(cause, why.as_deref()), next);
+        Some(Finding { evidence, effects, ..finding }.began_at(self.since_ms(whole.details.now_ms)))
     }
 
     /// Returns what a reader needs to assess the finding without a terminal.
@@ -288,7 +389,9 @@ impl<'a> Worst<'a> {
     /// Returns a harmless explanation that the offsets cannot rule out.
     fn hint(&self, group: &str, expectation: Expectation, reason: Option<Reason>) -> Option<String> {
         // No application causes these on purpose.
-        if matches!(reason, Some(Reason::CommitsRejected | Reason::UnassignedPartition | Reason::Quota)) {
+        let of_cluster =
+            [Reason::Broker, Reason::MissingAcl, Reason::CommitsRejected, Reason::UnassignedPartition, Reason::Quota];
+        if reason.is_some_and(|reason| of_cluster.contains(&reason)) || self.oldest.condition != self.condition {
             return None;
         }
 
@@ -305,7 +408,7 @@ impl<'a> Worst<'a> {
             _ => None,
         };
 
-        let hints = [cause, declare::hint(group, self.oldest, expectation)];
+        let hints = [cause, declare::hint(group, self.oldest, expectation).map(|hint| hint.to_string())];
         hints.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"))
     }
 }
@@ -314,7 +417,7 @@ pub(crate) fn total_lag<'a>(states: impl Iterator<Item = &'a PartitionState<'a>>
     states.fold(0, |sum, state| sum.saturating_add(state.lag))
 }
 
-pub(crate) fn about(group: &str, kind: Kind, severity: Severity, cause: String, next: impl Into<String>) -> Finding {
+pub(crate) fn about(group: &str, kind: Kind, severity: Severity, cause: String, next: impl Into<Next>) -> Finding {
     Finding::new(kind, Subject::Group(group.to_owned()), severity, cause, next)
 }
 
@@ -327,8 +430,12 @@ pub(crate) fn with_reason(symptom: String, sentence: Option<&str>) -> String {
 }
 
 fn sentence(group: &str, condition: Condition, text: &str) -> String {
-    let is_adjective =
-        !matches!(condition, Condition::NoCommits | Condition::Idle | Condition::Deleted | Condition::PastEnd);
+    let is_adjective = match condition {
+        Condition::NoCommits | Condition::Idle | Condition::Deleted | Condition::PastEnd => false,
+        Condition::Stalled => text.starts_with(condition.label()),
+        Condition::Pending => !text.starts_with("no commit"),
+        _ => true,
+    };
     format!("group {group}{} {text}", if is_adjective { " is" } else { ":" })
 }
 
@@ -447,7 +554,7 @@ impl GroupVerdict {
 
     /// Evaluates a group from its partitions.
     pub fn of(group: &str, states: &[PartitionState<'_>], details: Details<'_>, policy: &Policy) -> GroupVerdict {
-        let mut verdict = GroupVerdict::of_part(Group { id: group, states, details }, states, policy);
+        let mut verdict = GroupVerdict::of_part(&Group::new(group, states, details), states, policy);
 
         if let Some(overlap) = details.roster.and_then(|roster| roster.overlap.as_ref()) {
             verdict.text.push_str("; its members subscribe to different topics");
@@ -457,18 +564,18 @@ impl GroupVerdict {
     }
 
     /// Evaluates a group on each of its topics. The causes also consider the other topics.
-    pub(crate) fn of_each_topic(
+    pub fn of_each_topic(
         group: &str,
         states: &[PartitionState<'_>],
         details: Details<'_>,
         policy: &Policy,
     ) -> Vec<GroupVerdict> {
-        let whole = Group { id: group, states, details };
-        states.chunk_by(|a, b| a.topic == b.topic).map(|topic| GroupVerdict::of_part(whole, topic, policy)).collect()
+        let whole = Group::new(group, states, details);
+        states.chunk_by(|a, b| a.topic == b.topic).map(|topic| GroupVerdict::of_part(&whole, topic, policy)).collect()
     }
 
     /// Evaluates some partitions of a group. There may be tens of thousands, so only the worst ones are formatted.
-    fn of_part(whole: Group<'_>, states: &[PartitionState<'_>], policy: &Policy) -> GroupVerdict {
+    fn of_part<'a>(whole: &Group<'a>, states: &'a [PartitionState<'a>], policy: &Policy) -> GroupVerdict {
         let group = whole.id;
         let expectation = policy.expectation(group);
         let assessments = states.iter().map(|state| &state.assessment);
@@ -480,10 +587,20 @@ impl GroupVerdict {
         let finding = |rate: &dyn Fn(&Assessment) -> Option<(Status, Condition)>| {
             Worst::of(states, rate)?.finding(whole, states, expectation)
         };
-        let own = finding(&|verdict| {
+        let own = Worst::of(states, |verdict| {
             let is_own = kind_of(verdict.condition).is_some() && !verdict.condition.is_outage();
             is_own.then(|| (verdict.measured_status(), verdict.condition))
         });
+
+        let (worst, own) = match whole.lasting_problem(states, expectation) {
+            Some(lasting) if worst.condition < Condition::HeldBack || worst.status < Status::Warn => {
+                (lasting.clone(), Some(lasting))
+            }
+            _ => (worst, own),
+        };
+        let worst = worst.unless_waiting_for_broker(whole.details);
+        let own = own.and_then(|own| own.unless_waiting_for_broker(whole.details).finding(whole, states, expectation));
+
         let rewound = finding(&|verdict| {
             // A stalled consumer is not reading those records again, and has its own finding.
             let is_replaying = verdict.rewound.is_some() && verdict.condition != Condition::Stalled;
@@ -492,9 +609,13 @@ impl GroupVerdict {
         let outage = finding(&|verdict| {
             (verdict.condition.is_outage() && verdict.should_run).then_some((Status::Fail, verdict.condition))
         });
-        let (lost, lost_text) = group_loss::evaluate(group, states).unzip();
+        let (lost, lost_text) = loss::evaluate(group, states).unzip();
         let has_failure = worst.status == Status::Fail || lost.is_some();
-        let guess = if own.is_none() && !has_failure { undeclared(group, states) } else { None };
+        let guess = if own.is_none() && !has_failure && whole.details.broker.is_none() {
+            undeclared(group, states)
+        } else {
+            None
+        };
 
         let texts = [Some(worst.text()), describe_limit(assessments.clone(), expectation), lost_text];
         GroupVerdict {
@@ -566,12 +687,17 @@ impl GroupVerdict {
     /// Returns the finding for a group whose status has been unknown for too long.
     pub fn unknown_finding(&self) -> Finding {
         let cause = format!("the status of {}", self.sentence());
-        about(&self.group, Kind::GroupUnknown, Severity::Warn, cause, cause::UNAVAILABLE_ADVICE)
+        about(&self.group, Kind::GroupUnknown, Severity::Warn, cause, cause::unavailable_advice())
     }
 
     /// Returns the step that ends its lag.
-    pub fn next(&self) -> String {
-        self.cause.as_ref().map_or(CATCH_UP_ADVICE, |cause| &cause.next).to_owned()
+    pub fn next(&self) -> Next {
+        self.cause.as_ref().map_or_else(|| CATCH_UP_ADVICE.into(), |cause| cause.next.clone())
+    }
+
+    /// Returns the record that blocks it.
+    pub fn record(&self) -> Option<&BlockingRecord> {
+        self.cause.as_ref()?.record.as_ref()
     }
 
     /// Returns the level of its worst partition, or that of its worst finding if that is worse.
@@ -592,8 +718,10 @@ impl GroupVerdict {
             _ if has(Kind::GroupUndeclared) => "undeclared".to_owned(),
             _ if has(Kind::GroupSubscriptionsDiffer) && self.status == Status::Ok => "topics differ".to_owned(),
             _ if self.status == Status::Unknown && self.unproven.is_some() => "unknown".to_owned(),
+            Condition::HeldBack => Condition::HeldBack.label().to_owned(),
             condition if self.status == Status::Ok && condition.status() != Status::Ok => "within limit".to_owned(),
             Condition::Pending => "not known yet".to_owned(),
+            Condition::Stalled if self.status == Status::Warn && self.record().is_none() => "no commit".to_owned(),
             Condition::FallingBehind => "behind".to_owned(),
             other => other.label().to_owned(),
         }
@@ -625,7 +753,16 @@ fn empty_services<'a>(groups: impl Iterator<Item = (&'a str, bool)>, policy: &Po
 
 /// Returns the command that removes a topic which a group has left from its offsets.
 pub fn delete_offsets(group: &str, topic: &str) -> SuggestedCommand {
-    SuggestedCommand::new("groups delete-offsets").arg(group).option("--topic", topic)
+    Fix::DeleteOffsets { group: group.to_owned(), topic: topic.to_owned() }.command()
+}
+
+/// Returns the brokers that writes wait for, according to a survey.
+pub fn slow_brokers(survey: &Survey) -> Vec<i32> {
+    let slow = |finding: &Finding| match (finding.id.kind, &finding.id.subject) {
+        (Kind::SlowBroker | Kind::RequestMemoryExhausted, Subject::Broker(id)) => Some(*id),
+        _ => None,
+    };
+    survey.outcomes.findings().filter_map(slow).collect()
 }
 
 #[cfg(test)]

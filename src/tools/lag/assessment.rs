@@ -1,6 +1,6 @@
 //! The result: the verdict on a group in one partition.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{Condition, Jump, RebalanceLoop, Status};
 
@@ -31,6 +31,8 @@ pub enum Excuse {
     NeverCommitted,
     /// The group's connector is paused or stopped.
     Paused,
+    /// The transaction that the group waits for may still end in time.
+    RecentTransaction,
 }
 
 /// How long the oldest unread record has waited.
@@ -69,7 +71,8 @@ pub enum Gap {
 }
 
 /// The reason why evidence could not be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum ReadError {
     /// A broker denied the request.
     Denied,
@@ -116,8 +119,12 @@ pub struct Assessment {
     pub is_uncommitted: bool,
     /// Whether a running consumer has skipped the partition's records, as with `auto.offset.reset=latest`.
     pub is_skipped: bool,
+    /// Whether nothing is left to read. Its lag then consists of transaction markers and aborted records.
+    pub is_drained: bool,
     /// Whether its consumer is busy with a backlog in other partitions.
     pub awaits_turn: bool,
+    /// Whether consumers have tried the next record and failed: again after a restart, or for the whole limit.
+    pub is_blocked: bool,
     /// The time for which records are known to have waited without progress.
     pub idle_ms: i64,
     /// The time since the committed offset last changed, if that is known.

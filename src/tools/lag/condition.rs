@@ -1,4 +1,4 @@
-//! What a group is doing in one partition. Apart from a broker's outage, no condition is a failure by itself.
+//! What a group is doing in one partition. Only an outage and an offset past the log end fail by themselves.
 
 use serde::{Serialize, Serializer};
 
@@ -79,7 +79,7 @@ conditions! {
     /// An open transaction blocks the group.
     HeldBack = "held-back", "held back", Warn;
     /// A committed offset is past the log end offset.
-    PastEnd = "past-end", "past the log end", Warn;
+    PastEnd = "past-end", "past the log end", Fail;
     /// The partition's leader does not respond.
     LeaderUnreachable = "leader-unreachable", "stalled", Fail;
     /// The partition has no leader.

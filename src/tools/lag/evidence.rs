@@ -89,7 +89,10 @@ pub(crate) struct Evidence {
     pub(crate) since_progress_ms: Option<i64>,
     /// Whether the group has advanced since its offset was last reset.
     pub(crate) has_advanced: bool,
-    pub(crate) interval_ms: i64,
+    /// The time between its commits, if it has shown that.
+    pub(crate) interval_ms: Option<i64>,
+    /// Whether consumers have tried the next record and failed: again after a restart, or for the whole limit.
+    pub(crate) is_blocked: bool,
     /// The time without progress after which a commit is overdue.
     pub(crate) overdue_ms: i64,
     pub(crate) trends: Option<Trends>,
@@ -192,7 +195,8 @@ impl Evidence {
                 Some(_) => state.trend.last_commit.is_some(),
                 None => commits.is_some_and(|commits| commits.has_advanced),
             },
-            interval_ms: case.interval_ms().unwrap_or(ASSUMED_INTERVAL_MS),
+            interval_ms: case.interval_ms(),
+            is_blocked: work == Work::Records && case.is_blocked(idle_ms),
             overdue_ms: case.overdue_ms(),
             trends,
             in_rate: case.in_rate(trends),
@@ -219,8 +223,8 @@ impl Evidence {
 
     /// Returns whether the group has no more unread records than its commit interval explains.
     pub(crate) fn keeps_up(&self) -> bool {
-        self.work != Work::Records
-            || self.is_wait_known && !self.is_overdue() && self.behind_ms() <= self.interval_ms.max(PROMPT_MS)
+        let interval_ms = self.interval_ms.unwrap_or(ASSUMED_INTERVAL_MS).max(PROMPT_MS);
+        self.work != Work::Records || self.is_wait_known && !self.is_overdue() && self.behind_ms() <= interval_ms
     }
 }
 
@@ -248,6 +252,24 @@ impl Case<'_> {
             Presence::OnlyCommits => commits().is_some_and(|run| run.seen_ms < self.overdue_ms()),
             Presence::Left | Presence::Unsubscribed => false,
         }
+    }
+
+    fn is_blocked(&self, idle_ms: i64) -> bool {
+        let Logged { commits, resumed_ms, .. } = self.seen.logged;
+        let limit_ms = self.poll.expectation.limit_ms;
+        if self.offsets().committed.is_none() || self.seen.is_held || idle_ms < self.overdue_ms() {
+            return false;
+        }
+
+        let failing_ms = commits.and_then(|commits| Some(commits.unchanged_ms - commits.failing_after_ms?));
+        if failing_ms.is_some_and(|ms| (0..=idle_ms).contains(&ms)) {
+            return true;
+        }
+
+        // The history has no record of members that are older than it, or of consumers that use `assign()`.
+        let starts_ms = [Some(idle_ms), self.resumed_ms.or(resumed_ms), self.run_start_ms()];
+        let is_measured = commits.is_some() || !self.is_presumed();
+        self.has_consumer() && is_measured && starts_ms.into_iter().flatten().all(|ms| ms > limit_ms)
     }
 
     /// Returns whether the group would be missed. A script that reads without commits and does not come back is not.

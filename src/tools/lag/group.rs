@@ -102,8 +102,7 @@ impl GroupState {
 
     /// Returns the partitions of each topic, and what the poll shows of its members.
     fn by_topic<'a>(&self, poll: &'a GroupPoll<'a>) -> Vec<(&'a [PartitionPoll<'a>], Membership)> {
-        // Only then is a partition without an owner known to have no consumer.
-        let is_final = poll.state == "Stable" && !poll.is_share && poll.partitions.iter().any(|p| p.owner.is_some());
+        let is_final = poll.has_assignment();
         let knows_topics = is_rebalancing(poll.state) && has_consumed(&poll.partitions);
 
         let of_topic = |partitions: &'a [PartitionPoll<'a>]| {

@@ -3,6 +3,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::attempts::Attempts;
 use crate::progress::{Progress, Step};
 use crate::readers::DEPLOYMENT_MS;
 use crate::rhythm::MAX_INTERVAL_MS;
@@ -34,6 +35,8 @@ const TOGETHER_MS: i64 = 2_000;
 const MIN_JITTER_MS: i64 = 500;
 /// The time that a member may need after a rebalance to look up the log end offset.
 const POSITION_MS: i64 = 5_000;
+/// The time from a member's commit for a rebalance to the record of that rebalance: about one heartbeat interval.
+const REBALANCE_MS: i64 = 5_000;
 
 #[derive(Clone, Copy, Debug)]
 struct Commit {
@@ -88,7 +91,9 @@ pub struct GroupHistory {
     rejoins_ms: Vec<i64>,
     /// When the group got its first member, and when it was empty again.
     runs: Vec<(i64, Option<i64>)>,
-    membership_changed_ms: Option<i64>,
+    /// When members joined or left.
+    changes_ms: Vec<i64>,
+    attempts: Attempts,
 }
 
 impl GroupHistory {
@@ -127,9 +132,14 @@ impl GroupHistory {
         if self.members.is_empty() {
             self.runs.push((time_ms, None));
         }
+        if self.attempts.is_empty() && self.all_commits().any(|commits| commits.len() > MAX_RESETS) {
+            self.attempts.add_earlier_members();
+        }
         if let Entry::Vacant(slot) = self.members.entry(member) {
+            self.attempts.join(time_ms, slot.key().clone());
             slot.insert(Member { changed_ms: Some(time_ms), topics: Vec::new() });
-            (self.membership_changed_ms, self.assigned_ms) = (Some(time_ms), Some(time_ms));
+            self.changes_ms.push(time_ms);
+            self.assigned_ms = Some(time_ms);
             if std::mem::take(&mut self.awaits_rejoin) {
                 self.rejoins_ms.push(time_ms);
             }
@@ -155,6 +165,7 @@ impl GroupHistory {
         members.into_iter().for_each(|member| self.join(time_ms, member));
         if is_first {
             self.members.values_mut().for_each(|member| member.changed_ms = None);
+            self.attempts.forget_arrivals();
         }
     }
 
@@ -164,6 +175,7 @@ impl GroupHistory {
 
     fn remove_members(&mut self, left_ms: i64, has_left: impl Fn(&str) -> bool) {
         let leaving = self.members.iter().filter(|(id, _)| has_left(id));
+        leaving.clone().for_each(|(id, _)| self.attempts.leave(left_ms, id));
         let departed: Vec<_> = leaving
             .flat_map(|(_, member)| member.topics.iter().map(|topic| (topic, member.changed_ms)))
             .map(|(topic, joined_ms)| (topic.clone(), Departed { joined_ms, left_ms }))
@@ -191,11 +203,19 @@ impl GroupHistory {
     }
 
     fn note_departure(&mut self, time_ms: i64) {
-        (self.awaits_rejoin, self.left_ms, self.membership_changed_ms) = (true, Some(time_ms), Some(time_ms));
+        self.awaits_rejoin = true;
+        self.left_ms = Some(time_ms);
+        self.changes_ms.push(time_ms);
+        if self.attempts.is_empty() {
+            self.attempts.add_earlier_members();
+        }
+
         if !self.members.is_empty() {
             self.assigned_ms = Some(time_ms);
+            return;
         }
-        if let Some((_, end)) = self.runs.last_mut().filter(|_| self.members.is_empty()) {
+        self.attempts.end(time_ms);
+        if let Some((_, end)) = self.runs.last_mut() {
             end.get_or_insert(time_ms);
         }
     }
@@ -272,7 +292,7 @@ impl GroupHistory {
     /// Returns the time from which the group is known to have had no commit and no change of its members.
     pub fn unused_since_ms(&self) -> Option<i64> {
         let last_commit_ms = self.all_commits().filter_map(|all| Some(all.last()?.time_ms)).max();
-        self.covered_from_ms.max(last_commit_ms).max(self.membership_changed_ms)
+        self.covered_from_ms.max(last_commit_ms).max(self.changes_ms.last().copied())
     }
 
     /// Returns the latest jump of a partition's committed offset.
@@ -287,7 +307,7 @@ impl GroupHistory {
         let &[.., previous, last] = recent else { return None };
         let cycle_ms = last - recent[recent.len().saturating_sub(3)];
         let is_frequent = recent.len() > 2 || now_ms - previous <= SHORT_LOOP_MS;
-        let is_ongoing = now_ms - self.membership_changed_ms? <= cycle_ms.max(2 * (last - previous)).max(MIN_QUIET_MS);
+        let is_ongoing = now_ms - self.changes_ms.last()? <= cycle_ms.max(2 * (last - previous)).max(MIN_QUIET_MS);
         (is_frequent && is_ongoing).then(|| RebalanceLoop {
             rejoins: recent.len(),
             seconds: u64::try_from((now_ms - recent[0]) / 1000).unwrap_or(0),
@@ -307,7 +327,7 @@ impl GroupHistory {
             },
             ..Logged::default()
         };
-        let longest_interval_ms = self.all_commits().filter_map(|all| intervals(since_reset(all)).pop()).max();
+        let longest_interval_ms = self.all_commits().filter_map(|all| self.longest_interval_ms(since_reset(all))).max();
         let topics: BTreeSet<&str> =
             self.commits.keys().chain(self.departed.keys()).chain(&self.topics).map(String::as_str).to_set();
         let abandoned = topics.iter().copied().filter(|topic| self.is_abandoned(topic)).to_set();
@@ -329,6 +349,19 @@ impl GroupHistory {
 
     fn all_commits(&self) -> impl Iterator<Item = &[Commit]> {
         self.commits.values().flat_map(BTreeMap::values).map(Vec::as_slice)
+    }
+
+    /// Returns the longest of the latest intervals, if some of them show a schedule. Members also commit at a rebalance,
+    /// so the commits of a deployment do not.
+    fn longest_interval_ms(&self, commits: &[Commit]) -> Option<i64> {
+        let is_undisturbed = |pair: &&[Commit]| {
+            let next = self.changes_ms.partition_point(|time| *time < pair[0].time_ms);
+            self.changes_ms.get(next).is_none_or(|time| *time > pair[1].time_ms + REBALANCE_MS)
+        };
+        let undisturbed = commits.windows(2).rev().filter(is_undisturbed).take(INTERVALS);
+        let scheduled = undisturbed.map(|pair| pair[1].time_ms - pair[0].time_ms).filter(|ms| *ms <= MAX_INTERVAL_MS);
+
+        Some(intervals(commits).pop()?.max(scheduled.max()?))
     }
 
     /// Returns whether a group that is empty now has had only offset resets since its members left. A consumer that
@@ -383,13 +416,18 @@ pub struct Summary<'a> {
 impl Summary<'_> {
     /// Returns the evidence about a partition with this committed offset.
     pub fn of_partition(&self, topic: &str, partition: i32, committed: Option<i64>) -> Logged {
+        self.of_assigned(topic, partition, committed, None)
+    }
+
+    /// Like [`Summary::of_partition`], with the ID of the member that has the partition.
+    pub fn of_assigned(&self, topic: &str, partition: i32, committed: Option<i64>, owner: Option<&str>) -> Logged {
         let subscription = if self.abandoned.contains(topic) { Subscription::Abandoned } else { Subscription::None };
         let last_run = self.last_runs.get(topic).copied().or(self.run_of_any_topic);
         let of_topic = Logged { subscription, last_run, ..self.of_group };
         let Some(committed) = committed else {
             return Logged { resumed_ms: self.assigned_ms().map(|time| self.now_ms - time), ..of_topic };
         };
-        let commits = self.commits(topic, partition, committed);
+        let commits = self.commits(topic, partition, committed).map(|commits| self.with_attempts(commits, owner));
         let reached_ms = commits.map(|commits| self.now_ms - commits.unchanged_ms);
         let resumed = self.history.runs.iter().find(|(start, _)| Some(*start) > reached_ms);
         // If the history ends with an empty group, any member that a poll sees has joined since.
@@ -401,6 +439,13 @@ impl Summary<'_> {
     /// Returns the time from which the group must read every record, whatever its `auto.offset.reset`.
     pub fn new_records_from(&self) -> Option<i64> {
         self.assigned_ms().map(|time| time + POSITION_MS)
+    }
+
+    fn with_attempts(&self, commits: Commits, owner: Option<&str>) -> Commits {
+        let since = self.history.attempts.failing_since(owner, commits.longest_interval_ms, self.limit_ms, self.now_ms);
+
+        let reached = self.now_ms - commits.unchanged_ms;
+        Commits { failing_after_ms: since.filter(|since| *since >= reached).map(|since| since - reached), ..commits }
     }
 
     fn assigned_ms(&self) -> Option<i64> {
@@ -436,9 +481,10 @@ impl Summary<'_> {
             unchanged_ms: (now_ms - reached.time_ms).max(0),
             silent_ms,
             usual_interval_ms,
-            longest_interval_ms: intervals.last().copied().or(of_group),
+            longest_interval_ms: self.history.longest_interval_ms(commits).or(of_group),
             progress: (progress.0 > 0 && progress.1 >= 1_000).then_some(progress),
             has_advanced: commits[0].offset < committed,
+            failing_after_ms: None,
         })
     }
 }

@@ -1,5 +1,7 @@
 //! Finds the commit with which a consumer has moved past many more records than it processes between two commits.
 
+use serde::{Deserialize, Serialize};
+
 /// A jump is at least this many times the median step.
 const MIN_FACTOR: i64 = 4;
 /// Fewer steps do not show what is usual.
@@ -8,7 +10,7 @@ const MIN_STEPS: usize = 3;
 const MAX_AGE_MS: i64 = 10 * 60_000;
 
 /// An unusually large step of a committed offset. A burst and `auto.offset.reset` both cause one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Jump {
     /// The time since the commit before it.
     pub began_ms: i64,

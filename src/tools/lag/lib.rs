@@ -16,6 +16,7 @@
 //! | `readers` | Whether the group has left a topic, or its consumer has stopped |
 //! | `arrivals` | When the unread records arrived |
 //! | `progress` | Whether a commit is progress, a rewind or a repetition |
+//! | `attempts` | Whether consumers have tried a record and failed |
 //! | `loss`, `jump` | How many records the group has lost or skipped |
 //! | `rhythm` | How long the group takes to commit |
 //! | `trend` | Whether a backlog grows |
@@ -24,6 +25,7 @@
 
 mod arrivals;
 mod assessment;
+mod attempts;
 mod condition;
 mod evidence;
 mod group;

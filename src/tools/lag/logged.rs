@@ -66,12 +66,15 @@ pub struct Commits {
     pub silent_ms: i64,
     /// The median interval between commits.
     pub usual_interval_ms: Option<i64>,
-    /// The longest interval between commits. A partition with too few commits takes that of the whole group.
+    /// The longest interval between commits, if they show a schedule. A partition with too few takes that of the group.
     pub longest_interval_ms: Option<i64>,
     /// How many records the latest commits advanced by, and in how many milliseconds.
     pub progress: Option<(i64, i64)>,
     /// Whether the commit that led to this offset was read, so that `unchanged_ms` is exact.
     pub has_advanced: bool,
+    /// Consumers have tried and failed on a record that was waiting this long after the last progress.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failing_after_ms: Option<i64>,
 }
 
 impl Commits {

@@ -20,6 +20,11 @@ pub struct GroupPoll<'a> {
 }
 
 impl GroupPoll<'_> {
+    /// Returns whether a partition without an owner is known to have no consumer.
+    pub(crate) fn has_assignment(&self) -> bool {
+        self.state == "Stable" && !self.is_share && self.partitions.iter().any(|seen| seen.owner.is_some())
+    }
+
     /// Returns whether the group has a committed offset in some partition.
     pub(crate) fn has_commits(&self) -> bool {
         self.partitions.iter().any(PartitionPoll::has_commit)

@@ -1,6 +1,7 @@
 //! The verdict on a partition. docs/reference/verdicts.md has these rules as tables.
 
 use crate::evidence::{Duty, Evidence, Presence, Trends};
+use crate::logged::schedule_ms;
 use crate::partition::Work;
 use crate::rhythm::PROMPT_MS;
 use crate::trend::{MIN_WINDOW_MS, Rates};
@@ -37,6 +38,8 @@ pub(crate) struct Group {
     unseen_partitions: usize,
     /// Whether it has a member on some topic.
     is_running: bool,
+    /// Whether its members have their final partitions.
+    has_assignment: bool,
     is_rebalancing: bool,
     is_share: bool,
     /// Whether its role or its limit has changed since it last failed.
@@ -60,6 +63,7 @@ impl Group {
             has_commits: read.clone().any(|evidence| evidence.has_commit == Some(true)),
             unseen_partitions: read.filter(|evidence| evidence.has_commit.is_none()).count(),
             is_running,
+            has_assignment: poll.has_assignment(),
             is_rebalancing: is_rebalancing(poll.state),
             is_share: poll.is_share,
             is_redeclared: last_failure.expectation != poll.expectation,
@@ -85,6 +89,8 @@ pub(crate) struct Consumer {
     traffic: Trends,
     /// Whether it makes progress on some of that backlog.
     is_busy: bool,
+    /// Whether it has committed any progress on time.
+    is_advancing: bool,
     /// Whether the rate of some of that progress is unknown.
     lacks_rate: bool,
 }
@@ -92,6 +98,9 @@ pub(crate) struct Consumer {
 impl Consumer {
     pub(crate) fn add(&mut self, partition: &Evidence) {
         if partition.has_consumer {
+            let is_recent = partition.since_progress_ms.is_some_and(|ms| ms < partition.overdue_ms);
+            self.is_advancing |= partition.has_advanced && is_recent;
+
             let produced = partition.in_rate.unwrap_or(0.0);
             let estimate = Rates { produced, consumed: partition.out_rate.unwrap_or(0.0), window_ms: 0 };
             self.traffic.recent.add(partition.trends.map_or(estimate, |trends| trends.recent));
@@ -174,7 +183,9 @@ pub(crate) fn assess(seen: &PartitionPoll<'_>, evidence: &Evidence, consumer: &C
             && evidence.presence == Presence::Member
             && evidence.assigned_ms >= ASSUMED_INTERVAL_MS
             && !consumer.is_busy,
+        is_drained: evidence.work == Work::None,
         awaits_turn: consumer.is_busy,
+        is_blocked: evidence.is_blocked,
         idle_ms: evidence.idle_ms,
         since_progress_ms: evidence.since_progress_ms,
         behind_ms: evidence.behind_ms(),
@@ -268,6 +279,9 @@ impl Rules<'_> {
         if is_paused && condition == Condition::Inactive {
             return Some(Excuse::Paused);
         }
+        if condition == Condition::HeldBack && self.held_ms() < self.evidence.overdue_ms {
+            return Some(Excuse::RecentTransaction);
+        }
 
         // An offset past the log end is wrong however long the records have waited.
         let is_wait = condition.status() != Status::Ok && condition != Condition::PastEnd && self.seen.offsets.is_ok();
@@ -316,6 +330,7 @@ impl Rules<'_> {
             (_, Work::None, _) if self.has_no_start_offset() && !self.group.has_members => Condition::Idle,
             (_, Work::None, _) => Condition::Ok,
             _ if self.group.expectation.is_paused => Condition::Inactive,
+            _ if self.waits_for_transaction() => Condition::HeldBack,
             (_, Work::MaybeSkipped, _) => self.without_commit(),
             (_, _, Duty::Rest | Duty::Abandoned) if self.group.is_running => Condition::Unsubscribed,
             (_, _, Duty::Rest) if self.group.expectation.role == Some(Role::Job) => Condition::BetweenRuns,
@@ -331,9 +346,41 @@ impl Rules<'_> {
             // A consumer that uses `assign()` may commit nothing while it waits for a transaction.
             _ if self.seen.is_held => Condition::HeldBack,
             _ if self.awaits_first_commit_of_run() => Condition::Pending,
-            _ if evidence.has_consumer => Condition::Stalled,
+            _ if evidence.has_consumer => self.without_progress(),
             _ => Condition::Stopped,
         }
+    }
+
+    /// Explains a consumer whose commit is overdue. Within its limit, it is stalled only if no healthy one looks the same.
+    fn without_progress(&self) -> Condition {
+        let evidence = self.evidence;
+        let is_unassigned = self.group.has_assignment && self.seen.owner.is_none();
+        let is_evident = evidence.idle_ms >= self.group.expectation.limit_ms || self.group.is_share || is_unassigned;
+
+        match evidence.interval_ms {
+            _ if is_evident => Condition::Stalled,
+            _ if !self.group.has_commits => Condition::NoCommits,
+            _ if self.may_be_next_in_turn() => Condition::Pending,
+            None if !evidence.is_blocked => Condition::Pending,
+            _ => Condition::Stalled,
+        }
+    }
+
+    /// Returns whether the partition had a backlog when it stopped, and its consumer may just have finished another.
+    const fn may_be_next_in_turn(&self) -> bool {
+        self.consumer.is_advancing && self.evidence.behind_ms() > PROMPT_MS
+    }
+
+    /// Returns whether a consumer has missed a commit behind an open transaction. One that reads uncommitted records has not.
+    fn waits_for_transaction(&self) -> bool {
+        let next_commit_ms = schedule_ms(self.evidence.interval_ms.unwrap_or(MIN_WINDOW_MS));
+        self.seen.is_held && self.evidence.has_consumer && self.held_ms() >= next_commit_ms
+    }
+
+    /// Returns how long a consumer has waited for a record that an open transaction blocks.
+    fn held_ms(&self) -> i64 {
+        let Evidence { idle_ms, age, assigned_ms, .. } = *self.evidence;
+        if self.seen.has_commit() { idle_ms } else { age.map_or(0, |age| age.ms.min(assigned_ms)).max(idle_ms) }
     }
 
     fn without_commit(&self) -> Condition {
@@ -472,7 +519,8 @@ impl Rules<'_> {
             (Condition::Stopped, _) => evidence.since_progress_ms.is_none(),
             (Condition::Ok, _) => !evidence.keeps_up() && evidence.trends.is_none(),
             (Condition::Stalled, _) => {
-                (evidence.is_presumed || has_just_joined) && evidence.watched_ms <= MIN_WINDOW_MS
+                let may_resume = evidence.is_presumed || has_just_joined || self.may_be_next_in_turn();
+                may_resume && evidence.watched_ms <= MIN_WINDOW_MS
             }
             _ => false,
         }

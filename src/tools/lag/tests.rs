@@ -1,5 +1,6 @@
 //! Single polls and short samples, as `logbus lag` makes them. `logbus-alerts` simulates days of polls.
 
+mod attempts;
 mod limits;
 mod losses;
 mod unavailable;
@@ -335,7 +336,7 @@ fn scaling_out_and_a_restart_are_no_rebalance_loop() {
 }
 
 #[test]
-fn a_partition_without_a_commit_is_stalled_only_by_records_that_came_after_its_consumer() {
+fn a_partition_without_a_commit_is_stalled_only_at_its_limit() {
     let verdict = |new_record_ms, has_commits: bool| {
         let other = partition(Group::Member, &regular(5, 1, 100), 1);
         let logged = Logged { resumed_ms: Some(600_000), new_record_ms, ..other.logged };
@@ -346,7 +347,8 @@ fn a_partition_without_a_commit_is_stalled_only_by_records_that_came_after_its_c
         GroupState::default().observe(&poll(0, partitions)).pop().unwrap().condition
     };
     assert_eq!([verdict(None, true), verdict(None, false)], [Idle, NoCommits]);
-    assert_eq!([verdict(Some(200_000), true), verdict(Some(200_000), false)], [Stalled, Stalled]);
+    assert_eq!([verdict(Some(200_000), true), verdict(Some(200_000), false)], [Pending, NoCommits]);
+    assert_eq!([verdict(Some(1_000_000), true), verdict(Some(1_000_000), false)], [Stalled, Stalled]);
 }
 
 #[test]

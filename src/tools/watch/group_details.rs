@@ -1,5 +1,6 @@
 //! Keeps what explains the lag of each group: its members, and what the cluster does to them.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use super::parts::{ByPartition, Part};
 use super::redaction::Redact;
 use super::samples::Waiting;
+use super::snapshot::ClusterSnapshot;
 use logbus_client::Cluster;
-use logbus_findings::group::details::{Details, Influences, Roster};
-use logbus_findings::{Suspect, fetch_influences};
+use logbus_findings::group::details::{BlockingRecord, Details, Influences, Roster};
+use logbus_findings::influences::{Suspect, fetch_influences};
 use logbus_grants::{Grants, Resource};
-use logbus_lag::{PROMPT_MS, Policy};
+use logbus_lag::{ABANDONED_MS, PROMPT_MS, Policy, Role};
 use logbus_model::SortRows as _;
 use logbus_ops::groups::{DescribedGroup, PartitionLag};
 
@@ -28,6 +30,9 @@ const IDLE_FACTOR: u32 = 20;
 pub struct GroupDetails {
     rosters: SharedMap<Roster>,
     influences: SharedMap<Influences>,
+    /// The records that were blamed. The evidence for that ages out of the offsets topic.
+    #[serde(skip)]
+    blocked: BTreeMap<String, BlockingRecord>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -53,7 +58,12 @@ impl<T> FromIterator<(String, T)> for SharedMap<T> {
 
 impl GroupDetails {
     pub(crate) fn of(&self, group: &str) -> Details<'_> {
-        Details { roster: self.rosters.0.get(group), influences: self.influences.0.get(group) }
+        Details {
+            roster: self.rosters.0.get(group),
+            influences: self.influences.0.get(group),
+            blocked: self.blocked.get(group),
+            ..Details::default()
+        }
     }
 
     pub(crate) fn set_members(&mut self, groups: &[DescribedGroup]) {
@@ -74,12 +84,38 @@ impl GroupDetails {
     }
 }
 
+impl ClusterSnapshot {
+    /// Keeps each blamed record until its group's committed offset moves.
+    pub(super) fn remember_blocking_records(&mut self) {
+        let details = &self.history.group_details;
+        let mut blocked = BTreeMap::new();
+
+        for group in &self.snapshot.groups {
+            let has_moved = |record: &BlockingRecord| {
+                let offset = group.offsets.iter().find(|o| o.topic == record.topic && o.partition == record.partition);
+                offset.is_none_or(|offset| offset.untold.is_none() && offset.committed != Some(record.committed))
+            };
+            let record = match details.blocked.get(&group.id) {
+                Some(known) if !has_moved(known) => Some(known.clone()),
+                _ if details.influences.0.contains_key(&group.id) => self.group_verdict(group).record().cloned(),
+                _ => None,
+            };
+            blocked.extend(record.map(|record| (group.id.clone(), record)));
+        }
+        self.history.group_details.blocked = blocked;
+    }
+}
+
 impl Redact for GroupDetails {
     fn visible_to(&self, grants: &Grants) -> GroupDetails {
         let shows_topic = |topic: &str| grants.show(Resource::Topic(topic));
         let rosters = self.rosters.0.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
         let influences = self.influences.0.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
+        let blocked = self.blocked.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
+        let blocked = blocked.filter(|(_, record)| shows_topic(&record.topic));
+
         GroupDetails {
+            blocked: blocked.map(|(id, record)| (id.clone(), record.clone())).collect(),
             rosters: rosters.map(|(id, roster)| (id.clone(), roster.of_topics(shows_topic))).collect(),
             influences: influences.filter_map(|(id, all)| Some((id.clone(), all.of_topics(shows_topic)?))).collect(),
         }
@@ -117,8 +153,8 @@ impl InfluencePoller {
             return None;
         }
 
-        suspects
-            .sort_rows_by_key(|suspect| std::cmp::Reverse(suspect.rows.iter().filter_map(|row| row.lag).sum::<i64>()));
+        let lag = |suspect: &Suspect<'_>| suspect.rows.iter().filter_map(|row| row.lag).sum::<i64>();
+        suspects.sort_rows_by_key(|suspect| Reverse((suspect.has_consumer, lag(suspect))));
         self.known = suspects.iter().map(|suspect| suspect.group.group.clone()).collect();
 
         let started = Instant::now();
@@ -128,7 +164,7 @@ impl InfluencePoller {
     }
 }
 
-/// Returns a group that has consumers, and whose records have waited for most of the time after which it gets a finding.
+/// Returns a group that is in use, and whose records have waited for most of the time after which it gets a finding.
 fn suspect<'a>(
     group: &'a DescribedGroup,
     rows: &[PartitionLag],
@@ -136,26 +172,41 @@ fn suspect<'a>(
     policy: &Policy,
 ) -> Option<Suspect<'a>> {
     let waiting = waiting.get(&group.group)?;
-    let limit_ms = policy.expectation(&group.group).limit_ms;
+    let expectation = policy.expectation(&group.group);
 
-    let mut suspect = Suspect { group, rows: Vec::new(), is_looping: false };
+    let mut suspect = Suspect { group, rows: Vec::new(), has_consumer: false, is_looping: false };
+    let mut behind = Vec::new();
     for row in rows.iter().filter(|row| row.lag > Some(0)) {
         let Some(next) = waiting.get(&row.topic).and_then(|topic| topic.get(&row.partition)) else { continue };
-        let Some(age_ms) = next.written.map(|written| next.looked - written) else { continue };
         let activity = next.activity.unwrap_or_default();
+        let commits = activity.commits.unwrap_or_default();
+        let age_ms = match next.written {
+            Some(written) => next.looked - written,
+            None if !next.lacks_record => continue,
+            None if activity.commits.is_none() && next.is_denied => expectation.limit_ms,
+            None => commits.unchanged_ms,
+        };
 
-        let interval_ms = activity.commits.and_then(|commits| commits.longest_interval_ms).unwrap_or(0);
-        let is_late = age_ms >= (2 * interval_ms).max(PROMPT_MS * 2 / 3).min(limit_ms / 2);
-        let is_looping = activity.rebalance_loop.is_some_and(|found| age_ms > found.previous_rejoin_ms);
+        let interval_ms = commits.longest_interval_ms.unwrap_or(0);
+        let is_late = age_ms >= interval_ms.max(PROMPT_MS * 2 / 3).min(expectation.limit_ms / 2);
+        // A frequent job also joins again and again, but it reads all that is waiting each time.
+        let is_looping = activity
+            .rebalance_loop
+            .is_some_and(|found| activity.job_period_ms.is_none() || age_ms > found.previous_rejoin_ms);
+
         // A consumer that uses `assign()` may commit only its other partitions while it is stuck in this one.
-        let is_committing = activity.commits.is_some_and(|commits| commits.silent_ms < PROMPT_MS)
-            || activity.last_run.is_some_and(|run| run.seen_ms < PROMPT_MS);
-        let has_consumer = !group.members.is_empty() || is_committing;
+        let is_committing = activity.last_run.is_some_and(|run| run.seen_ms < PROMPT_MS);
+        let has_consumer = !group.members.is_empty() || is_committing || commits.failing_after_ms.is_some();
+        let is_missed = expectation.role.map_or(age_ms < ABANDONED_MS, |role| role == Role::Service);
 
-        if is_late && has_consumer || is_looping {
-            suspect.rows.push(row.clone());
+        if is_late && (has_consumer || is_missed) || is_looping {
+            behind.push((age_ms, row));
+            suspect.has_consumer |= has_consumer;
             suspect.is_looping |= is_looping;
         }
     }
+
+    behind.sort_rows_by_key(|(age_ms, _)| Reverse(*age_ms));
+    suspect.rows = behind.into_iter().map(|(_, row)| row.clone()).collect();
     (!suspect.rows.is_empty()).then_some(suspect)
 }

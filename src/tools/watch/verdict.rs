@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::format;
+use super::group_brokers;
 use super::history::History;
-use super::merge::find_topic;
 use super::partition::Trust;
 use super::parts::Part;
 use super::samples::{GroupOffset, GroupSample, Waiting};
 use super::snapshot::ClusterSnapshot;
+use logbus_findings::group::details::Details;
 use logbus_findings::group::{GroupVerdict, PartitionState};
 use logbus_lag::{
     Assessment, Condition, Expectation, GroupPoll, GroupState, NextRecord, Offsets, Outage, PartitionPoll, Policy,
@@ -79,8 +80,21 @@ impl ClusterSnapshot {
         self.snapshot.groups.iter().map(move |group| self.verdict_with(group, &trust))
     }
 
+    /// Evaluates a group on each of its topics, in the order of its offsets.
+    pub fn group_verdicts_by_topic(&self, group: &GroupSample) -> Vec<GroupVerdict> {
+        let policy = &self.history.lag_policy;
+        let states = partition_states(group, &self.history, self.now);
+        let verdicts = GroupVerdict::of_each_topic(&group.id, &states, self.details_of(group, &states), policy);
+        verdicts.into_iter().map(|verdict| verdict.unless_ignored(policy)).collect()
+    }
+
+    fn details_of(&self, group: &GroupSample, states: &[PartitionState<'_>]) -> Details<'_> {
+        let broker = group_brokers::problem(self, group, states);
+        Details { broker, now_ms: self.now, ..self.history.group_details.of(&group.id) }
+    }
+
     pub(super) fn verdict_with(&self, group: &GroupSample, trust: &Trust) -> GroupVerdict {
-        let mut verdict = evaluate(group, &self.history, self.now, trust.is_vouched && self.is_fresh(Part::Groups));
+        let mut verdict = evaluate(group, self, trust.is_vouched && self.is_fresh(Part::Groups));
         let unknown_since = self.history.commit_rhythms().get(&group.id).and_then(|tracked| tracked.unknown_since);
         if verdict.condition == Condition::Unknown && unknown_since.is_some_and(|at| self.now - at >= MAX_UNKNOWN_MS) {
             let finding = verdict.unknown_finding();
@@ -121,7 +135,7 @@ impl ClusterSnapshot {
     /// Returns the IDs of the groups that have a lag and no consumer, and need none.
     pub fn inactive_groups(&self) -> BTreeSet<&str> {
         let candidates = self.snapshot.groups.iter().filter(|group| group.members == 0);
-        let inactive = candidates.filter(|group| evaluate(group, &self.history, self.now, true).is_inactive());
+        let inactive = candidates.filter(|group| evaluate(group, self, true).is_inactive());
         inactive.map(|group| group.id.as_str()).collect()
     }
 
@@ -134,38 +148,19 @@ impl ClusterSnapshot {
     pub const fn lag_policy(&self) -> &Policy {
         &self.history.lag_policy
     }
-
-    /// Returns whether a problem that was last seen in `partition` is over, in a group that has no finding about it.
-    ///
-    /// Other partitions matter only while their verdict is still to come. One that is idle or unavailable does not.
-    pub fn has_recovered(&self, group: &GroupSample, partition: Option<(&str, i32)>) -> bool {
-        let states = partition_states(group, &self.history, self.now);
-        let is_open = |verdict: &Assessment| !verdict.is_recovered && verdict.condition == Condition::Pending;
-        let is_repaired =
-            |(topic, index): (&str, i32)| match states.iter().find(|s| (s.topic, s.partition) == (topic, index)) {
-                Some(state) => state.assessment.is_recovered,
-                // Its offset was deleted, unless ACLs hide it now.
-                None => !self.is_partial_view() || find_topic(&self.snapshot.topics, topic).is_some(),
-            };
-        let is_known = || states.iter().all(|state| state.assessment.condition != Condition::Unknown);
-        self.history.lag_policy.ignores(&group.id)
-            || group.untold.is_none()
-                && partition.map_or_else(is_known, is_repaired)
-                && !states.iter().any(|state| is_open(&state.assessment))
-    }
 }
 
-/// Evaluates a group from its history up to `now`. `is_trusted` is whether the cluster's metadata is fresh.
-pub(super) fn evaluate(group: &GroupSample, history: &History, now: i64, is_trusted: bool) -> GroupVerdict {
-    let policy = &history.lag_policy;
+/// Evaluates a group from its history. `is_trusted` is whether the cluster's metadata is fresh.
+pub(super) fn evaluate(group: &GroupSample, cluster: &ClusterSnapshot, is_trusted: bool) -> GroupVerdict {
+    let policy = &cluster.history.lag_policy;
     let verdict = match &group.untold {
         Some(since) => GroupVerdict {
             supervision: Supervision::of(policy.expectation(&group.id), []),
             ..GroupVerdict::unknown(&group.id, format!("unknown {}: {}", format::since(since), since.why))
         },
         None => {
-            let details = history.group_details.of(&group.id);
-            GroupVerdict::of(&group.id, &partition_states(group, history, now), details, policy)
+            let states = partition_states(group, &cluster.history, cluster.now);
+            GroupVerdict::of(&group.id, &states, cluster.details_of(group, &states), policy)
         }
     };
     if verdict.level() == Level::Ok && !is_trusted {
@@ -176,9 +171,15 @@ pub(super) fn evaluate(group: &GroupSample, history: &History, now: i64, is_trus
 }
 
 pub(super) fn assessments(group: &GroupSample, history: &History, now: i64) -> Vec<Assessment> {
+    let now = history.commit_rhythms().time_of(&group.id, now);
     let poll = to_poll(group, history.lag_policy.expectation(&group.id), now);
     let new = GroupState::default();
-    history.commit_rhythms().get(&group.id).map_or(&new, |tracked| &tracked.state).assess(&poll)
+    let mut all = history.commit_rhythms().get(&group.id).map_or(&new, |tracked| &tracked.state).assess(&poll);
+
+    for (assessment, offset) in all.iter_mut().zip(&group.offsets) {
+        offset.waiting.iter().for_each(|waiting| waiting.complete(assessment));
+    }
+    all
 }
 
 /// Evaluates a group in each of its partitions.
@@ -186,7 +187,6 @@ pub(super) fn partition_states<'a>(group: &'a GroupSample, history: &History, no
     let state = |(o, assessment): (&'a GroupOffset, Assessment)| {
         let held_by = current(o).and_then(|waiting| waiting.held_by.as_deref());
         let description = lag::describe_partition(&assessment, offsets(o).ok(), o.untold.as_deref(), held_by);
-        let inventory = history.inventory.as_ref().filter(|_| assessment.lost.is_some());
         PartitionState {
             topic: &o.topic,
             partition: o.partition,
@@ -194,7 +194,7 @@ pub(super) fn partition_states<'a>(group: &'a GroupSample, history: &History, no
             committed: o.committed,
             start: o.start,
             member: o.member,
-            retention: inventory.and_then(|inventory| inventory.retention(&o.topic)).map(|(_, policy)| policy),
+            retention: assessment.lost.and_then(|_| history.retention(&o.topic)),
             assessment,
             description,
         }
@@ -214,7 +214,7 @@ pub(super) fn to_poll(group: &GroupSample, expectation: Expectation, at: i64) ->
             owner: o.member,
             next: next_record(o, at),
             is_held: current(o).is_some_and(|waiting| waiting.held_by.is_some()),
-            estimated_in_rate: None,
+            estimated_in_rate: activity.and_then(|activity| activity.in_rate),
             logged: activity.unwrap_or_default().into(),
         }
     });
@@ -237,7 +237,7 @@ fn offsets(o: &GroupOffset) -> Result<Offsets, Outage> {
 }
 
 fn next_record(o: &GroupOffset, now: i64) -> NextRecord {
-    let Some(waiting) = &o.waiting else { return NextRecord::Unknown };
+    let Some(waiting) = o.waiting.as_ref().filter(|waiting| !waiting.lacks_record) else { return NextRecord::Unknown };
     match (waiting.written, current(o).is_some()) {
         (Some(written), true) => NextRecord::written_at(written, now),
         // The group has advanced since, so the age at that poll is the best estimate.
@@ -261,7 +261,8 @@ mod tests {
     use super::*;
 
     fn verdict(group: &GroupSample, history: &History, now: i64, is_trusted: bool) -> Verdict {
-        Verdict::of(evaluate(group, history, now, is_trusted))
+        let cluster = ClusterSnapshot { history: history.clone(), now, ..ClusterSnapshot::default() };
+        Verdict::of(evaluate(group, &cluster, is_trusted))
     }
 
     /// Evaluates a one-member group polled every second. Each function returns (committed, end) for one partition.
@@ -319,7 +320,7 @@ mod tests {
     #[test]
     fn names_a_stalled_partition_while_others_progress() {
         let v = evaluate_group(60, &[|t| (900 * t, 900 * t), |_| (5, 45)]);
-        assert!(v.is_problem() && v.text.contains("t-1") && v.text.starts_with("stalled"), "{v:?}");
+        assert!(v.is_problem() && v.text.contains("t-1") && v.text.starts_with("no commit for 2m"), "{v:?}");
     }
 
     #[test]

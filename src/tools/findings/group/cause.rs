@@ -1,21 +1,28 @@
 //! Answers why a group is behind, and what ends that. Every frontend gets the answer from [`Case::cause`].
 //!
-//! A cause never changes a verdict. If the evidence does not decide between two causes, neither is named.
+//! A cause never decides whether a group fails. If several fit, the next step lists them, with what decides.
 
+mod cluster;
 mod quota;
+mod record;
 mod stall;
 mod throughput;
 
 use serde::Serialize;
 
-use super::details::{DepartureCause, Departures, Details, Member, Style};
-use super::{CATCH_UP_ADVICE, PartitionState, declare};
+use super::details::{BlockingRecord, DepartureCause, Departures, Details, Member, Style};
+use super::{CATCH_UP_ADVICE, PartitionState};
+use crate::{Fix, Next};
 use logbus_lag::Condition;
-use logbus_model::{OFFSETS_TOPIC, SuggestedCommand, format};
+use logbus_model::{SuggestedCommand, format};
 
-/// The advice for a group whose offsets cannot be fetched.
-pub(super) const UNAVAILABLE_ADVICE: &str =
-    "check its coordinator, the leaders of its topics, and this principal's ACLs; `logbus doctor` tests them";
+pub(super) use self::record::find as find_blocking_record;
+
+/// Returns the advice for a group whose offsets cannot be fetched.
+pub(super) fn unavailable_advice() -> Next {
+    let advice = Next::from("check its coordinator, the leaders of its topics, and this principal's ACLs; ");
+    advice.then(SuggestedCommand::new("doctor")).then(" tests them")
+}
 
 /// The stable name of a cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -23,6 +30,12 @@ pub(super) const UNAVAILABLE_ADVICE: &str =
 pub enum Reason {
     /// A partition has no reachable leader.
     NoLeader,
+    /// A broker that the group depends on is down or slow, or has just failed over.
+    Broker,
+    /// The group's principal may not read the topic.
+    MissingAcl,
+    /// The consumers have never committed.
+    NoCommits,
     /// An open transaction blocks the next record.
     OpenTransaction,
     /// No consumer is running for the topic.
@@ -56,7 +69,7 @@ pub enum Reason {
 }
 
 /// Why a group is behind, and what to do about it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Cause {
     /// The cause, if the evidence decides it.
     pub reason: Option<Reason>,
@@ -64,24 +77,24 @@ pub struct Cause {
     pub sentence: Option<String>,
     /// What the operator must know before they run the command.
     pub caution: Option<String>,
-    /// The preview that ends the problem, or else advice.
-    pub next: String,
-    /// The topic, partition and offset of the blocking record.
-    pub record: Option<(String, i32, i64)>,
+    /// The fix that ends the problem, or else advice.
+    pub next: Next,
+    /// The blocking record.
+    pub record: Option<BlockingRecord>,
 }
 
 impl Cause {
     /// Returns advice without a known cause.
-    pub(crate) fn unknown(next: impl Into<String>) -> Cause {
+    pub(crate) fn unknown(next: impl Into<Next>) -> Cause {
         Cause { reason: None, sentence: None, caution: None, next: next.into(), record: None }
     }
 
     /// Returns a cause that the verdict's own text describes.
-    fn evident(reason: Reason, next: impl Into<String>) -> Cause {
+    fn evident(reason: Reason, next: impl Into<Next>) -> Cause {
         Cause { reason: Some(reason), ..Cause::unknown(next) }
     }
 
-    fn new(reason: Reason, sentence: String, next: impl Into<String>) -> Cause {
+    fn new(reason: Reason, sentence: String, next: impl Into<Next>) -> Cause {
         Cause { sentence: Some(sentence), ..Cause::evident(reason, next) }
     }
 
@@ -101,43 +114,56 @@ pub(super) struct Case<'a> {
     /// All partitions of the group.
     pub(super) states: &'a [PartitionState<'a>],
     pub(super) details: Details<'a>,
+    /// The record that blocks the example.
+    pub(super) record: Option<&'a BlockingRecord>,
 }
 
 impl<'a> Case<'a> {
     /// Returns the cause. What the cluster does comes first, because it makes a healthy application look broken.
     pub(super) fn cause(&self) -> Cause {
-        let group = self.group;
-        let of_cluster = || self.rejected_commits().or_else(|| self.unassigned()).or_else(|| quota::cause(self));
+        let command = SuggestedCommand::new;
 
         match self.condition {
             Condition::Offline | Condition::LeaderUnreachable => {
-                Cause::evident(Reason::NoLeader, "bring back the partition's leader; `logbus health` names the broker")
+                let next = Next::from("bring back the partition's leader; ").then(command("health"));
+                Cause::evident(Reason::NoLeader, next.then(" names the broker"))
             }
             Condition::HeldBack => self.open_transaction(),
             Condition::PastEnd => self.past_end(),
             Condition::Rewound => {
-                Cause::unknown("let it read those records again; if a reset was a mistake, `logbus undo` reverts it")
+                let next = Next::from("let it read those records again; if a reset was a mistake, ");
+                Cause::unknown(next.then(command("undo")).then(" reverts it"))
             }
-            Condition::Stopped | Condition::Inactive | Condition::BetweenRuns => self.no_members(),
-            Condition::NoCommits => self.rejected_commits().or_else(|| self.unassigned()).unwrap_or_else(|| {
-                Cause::unknown(format!("make its consumers commit, or, {}", declare::never_commits(group)))
+            Condition::Stopped | Condition::Inactive | Condition::BetweenRuns => {
+                cluster::missing_acl(self).unwrap_or_else(|| self.no_members())
+            }
+            Condition::NoCommits | Condition::Rebalancing | Condition::Stalled | Condition::FallingBehind => {
+                cluster::cause(self).unwrap_or_else(|| self.of_application())
+            }
+            Condition::Unknown => Cause::unknown(unavailable_advice()),
+            Condition::Pending => cluster::broker(self).unwrap_or_else(|| {
+                let sample = command("lag").arg(self.group).flag("--sample 1m");
+                let next = Next::from("check that its consumers are running; ").then(sample);
+                Cause::unknown(next.then(" watches them for longer"))
             }),
-            Condition::Rebalancing => {
-                self.rejected_commits().or_else(|| stall::crash_loop(self)).unwrap_or_else(|| self.rebalances())
-            }
-            Condition::Stalled => of_cluster().unwrap_or_else(|| stall::cause(self)),
-            Condition::FallingBehind => of_cluster().unwrap_or_else(|| throughput::cause(self)),
-            Condition::Unknown => Cause::unknown(UNAVAILABLE_ADVICE),
-            Condition::Pending => {
-                let sample = SuggestedCommand::new("lag").arg(group).flag("--sample 1m");
-                Cause::unknown(format!("check that its consumers are running; `{sample}` watches them for longer"))
-            }
             Condition::Ok
             | Condition::CatchingUp
             | Condition::Idle
             | Condition::Unsubscribed
             | Condition::Deleted
             | Condition::Ignored => Cause::unknown(CATCH_UP_ADVICE),
+        }
+    }
+
+    fn of_application(&self) -> Cause {
+        if let Some(record) = self.record {
+            return record::cause(self, record);
+        }
+
+        match self.condition {
+            Condition::Rebalancing => self.rebalances(),
+            Condition::FallingBehind => throughput::cause(self),
+            _ => self.unassigned().unwrap_or_else(|| stall::cause(self)),
         }
     }
 
@@ -160,13 +186,6 @@ impl<'a> Case<'a> {
         self.states.iter().filter(move |state| state.member == member)
     }
 
-    fn rejected_commits(&self) -> Option<Cause> {
-        let partition = self.details.influences?.rejecting_partition?;
-        let sentence = format!("its commits are rejected, because {OFFSETS_TOPIC}-{partition} is under min ISR");
-        let next = "bring back that partition's replicas; `logbus runbook under-replicated-partitions` shows how";
-        Some(Cause::new(Reason::CommitsRejected, sentence, next))
-    }
-
     fn unassigned(&self) -> Option<Cause> {
         let roster = self.details.roster.filter(|roster| roster.is_stable && roster.style != Style::Share)?;
         if self.example.member.is_some() {
@@ -184,15 +203,14 @@ impl<'a> Case<'a> {
     fn no_members(&self) -> Cause {
         let Case { group, example, .. } = *self;
         let topic = example.topic;
-        let start = format!("start the consumers of {group} on {topic}");
+        let mut next = Next::from(format!("start the consumers of {group} on {topic}"));
 
         // A consumer that finds its offset deleted follows `auto.offset.reset`.
-        let next = if self.states.iter().any(PartitionState::is_deleted) {
+        if self.states.iter().any(PartitionState::is_deleted) {
             let reset = SuggestedCommand::new("runbook offset-reset").arg(group);
-            format!("{start}; first move their offsets to the log start with `{reset}`, or they may skip the backlog")
-        } else {
-            start
-        };
+            next = next.then("; first move their offsets to the log start with ").then(reset);
+            next = next.then(", or they may skip the backlog");
+        }
 
         match self.details.roster {
             Some(_) => Cause::new(Reason::NoMembers, format!("none of its remaining members reads {topic}"), next),
@@ -202,24 +220,22 @@ impl<'a> Case<'a> {
 
     fn open_transaction(&self) -> Cause {
         let explain = SuggestedCommand::new("explain lso").arg(self.example.topic);
-        let next = format!(
-            "make the producer commit or abort its transaction, and do not skip records; `{explain}` names the producer"
-        );
-        Cause::evident(Reason::OpenTransaction, next)
+        let next = Next::from("make the producer commit or abort its transaction, which ends the wait; ");
+        Cause::evident(Reason::OpenTransaction, next.then(explain).then(" names the producer"))
     }
 
     fn past_end(&self) -> Cause {
         let affected = self.of_topic().filter(|state| state.assessment.condition == Condition::PastEnd);
-        let indexes = Vec::from_iter(affected.map(|state| state.partition.to_string()));
-        let partitions = format!("{}:{}", self.example.topic, indexes.join(","));
-
-        let reset = SuggestedCommand::new("groups reset-offsets").arg(self.group).option("--topic", partitions);
-        Cause::unknown(reset.flag("--to-earliest"))
-            .with_caution("the reset makes it read the whole log, and its consumers must stop first")
+        let reset = Fix::ResetToEarliest {
+            group: self.group.to_owned(),
+            topic: self.example.topic.to_owned(),
+            partitions: affected.map(|state| state.partition).collect(),
+        };
+        Cause::unknown(reset).with_caution("the reset makes it read the whole log, and its consumers must stop first")
     }
 
     fn rebalances(&self) -> Cause {
-        let Some(Departures { cause, member, poll_interval_ms }) = self.departures() else {
+        let Some(Departures { cause, member, poll_interval_ms, .. }) = self.departures() else {
             let next = "find out why its members leave, in their logs or the coordinator's; more consumers do not help";
             return Cause::evident(Reason::Rebalances, next);
         };
@@ -241,7 +257,7 @@ impl<'a> Case<'a> {
             ),
             DepartureCause::Closed => (
                 "keeps being closed or restarted".to_owned(),
-                "check its log for why it exits; if the restarts are intended, set group.instance.id",
+                "check its log for why it exits; if that is intended, set group.instance.id",
             ),
         };
         Cause::new(Reason::Rebalances, format!("member {name} {what}"), next)

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::subscriptions::Overlap;
+use crate::Fix;
 use logbus_ops::groups::{self, DescribedGroup};
 
 /// The known details of one group. Without them, its findings say less.
@@ -14,6 +15,47 @@ pub struct Details<'a> {
     pub roster: Option<&'a Roster>,
     /// What the cluster does to them. This is fetched only for a group that looks wrong.
     pub influences: Option<&'a Influences>,
+    /// A problem of a broker that it depends on.
+    pub broker: Option<BrokerProblem>,
+    /// The record that an earlier poll has blamed.
+    pub blocked: Option<&'a BlockingRecord>,
+    /// The time, in milliseconds since the epoch.
+    pub now_ms: i64,
+}
+
+/// A broker that can keep a healthy consumer from reading or committing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BrokerProblem {
+    /// Its ID.
+    pub broker: i32,
+    /// Its problem.
+    pub state: BrokerState,
+    /// Whether it stores the group's commits. Otherwise it has a partition in which the group waits.
+    pub stores_commits: bool,
+}
+
+/// The problem of a broker, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum BrokerState {
+    /// It is fenced, or does not respond.
+    Down,
+    /// Writes wait for it.
+    Slow,
+    /// Another broker has taken over its partition.
+    FailedOver,
+}
+
+/// A record that consumers do not get past.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BlockingRecord {
+    /// The topic.
+    pub topic: String,
+    /// The partition's index.
+    pub partition: i32,
+    /// The record's offset.
+    pub offset: i64,
+    /// The group's committed offset. Transaction markers may lie between the two.
+    pub committed: i64,
 }
 
 /// The members of a group.
@@ -133,13 +175,17 @@ pub struct Influences {
     pub departures: Option<Departures>,
     /// The committed offsets that are followed by transaction markers or aborted records.
     pub marker_runs: Vec<MarkerRun>,
+    /// The topics that the group's principal may not read.
+    pub missing_acls: Vec<MissingAcl>,
+    /// The evidence whose request has failed, such as `the quotas`. It may hide the cause.
+    pub unknown: Vec<String>,
 }
 
 impl Influences {
     /// Returns the part about the topics that `shows` accepts, or `None` if that would hide a possible cause.
     pub fn of_topics(&self, shows: impl Fn(&str) -> bool) -> Option<Influences> {
-        // Quotas name other users, and belong to the whole cluster.
-        if !self.quotas.is_empty() {
+        // Quotas and ACLs name other users, and belong to the whole cluster.
+        if !self.quotas.is_empty() || !self.missing_acls.is_empty() {
             return None;
         }
 
@@ -165,8 +211,19 @@ pub struct FetchQuota {
     pub is_shared_by_user: bool,
     /// The quota and its entity, for messages.
     pub description: String,
-    /// The preview that frees these members from it.
-    pub relief: String,
+    /// The change that frees these members from it. Older recordings lack it.
+    pub fix: Option<Fix>,
+}
+
+/// A principal that may read a group, but not one of its topics.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MissingAcl {
+    /// The principal, such as `User:ledger`.
+    pub principal: String,
+    /// The topic.
+    pub topic: String,
+    /// Whether an ACL denies it, so that adding one does not help.
+    pub is_denied: bool,
 }
 
 /// The members that have left a group for one reason.
@@ -178,6 +235,12 @@ pub struct Departures {
     pub member: Member,
     /// Its `max.poll.interval.ms`.
     pub poll_interval_ms: Option<i64>,
+    /// Their number.
+    #[serde(default)]
+    pub count: usize,
+    /// The time at which the first of them left, in milliseconds since the epoch.
+    #[serde(default)]
+    pub since_ms: i64,
 }
 
 /// The likely reason why members leave.

@@ -1,12 +1,5 @@
 use super::*;
-use crate::snapshot::GroupFacts;
-use crate::{Check, Completeness, group_check};
 use logbus_lag::{Failure, Gap, ReadError};
-
-fn check(groups: &[GroupVerdict], is_complete: bool) -> Check {
-    let facts = GroupFacts { verdicts: groups.to_vec(), is_complete, ..GroupFacts::default() };
-    group_check::check(&facts, true, &Vec::from_iter(groups.iter().flat_map(|group| group.findings.clone())))
-}
 
 fn of(condition: Condition) -> Assessment {
     let age = Some(Age { ms: 90_000, source: AgeSource::Arrival });
@@ -35,9 +28,10 @@ fn ids(verdict: &GroupVerdict) -> Vec<String> {
 
 #[test]
 fn a_stalled_partition_outranks_a_larger_lag() {
-    let verdict = group(&[(9_000, of(Condition::FallingBehind)), (1, of(Condition::Stalled))]);
+    let stalled = Assessment { idle_ms: 240_000, ..of(Condition::Stalled) };
+    let verdict = group(&[(9_000, of(Condition::FallingBehind)), (1, stalled)]);
     assert_eq!(ids(&verdict), ["group-stalled:g"]);
-    assert_eq!(verdict.findings[0].cause, "group g is stalled: has members but no commits (t-1)");
+    assert_eq!(verdict.findings[0].cause, "group g: no commit for 4m (t-1)");
 }
 
 #[test]
@@ -50,34 +44,8 @@ fn an_offline_partition_hides_no_problem_of_another() {
 }
 
 #[test]
-fn an_unreachable_leader_fails_the_check_only_if_a_finding_confirms_the_outage() {
-    let facts = GroupFacts {
-        verdicts: vec![group(&[(0, of(Condition::LeaderUnreachable))])],
-        is_complete: true,
-        ..GroupFacts::default()
-    };
-    let unconfirmed = group_check::check(&facts, true, &[]);
-    assert_eq!(unconfirmed.level, Level::Unknown);
-    assert!(matches!(unconfirmed.completeness, Completeness::Unanswered(_)));
-
-    let outage = Finding::new(Kind::NoController, Subject::Cluster, Severity::Fail, String::new(), "");
-    assert_eq!(group_check::check(&facts, true, &[outage]).level, Level::Fail);
-}
-
-#[test]
-fn the_check_passes_only_if_every_group_is_known_to_keep_up() {
-    let level = |condition, is_complete| check(&[group(&[(1, of(condition))])], is_complete).level;
-    assert_eq!(level(Condition::Ok, true), Level::Ok);
-    assert_eq!(level(Condition::Ok, false), Level::Unknown);
-    assert_eq!(level(Condition::Pending, true), Level::Unknown);
-    assert_eq!(level(Condition::Stalled, false), Level::Warn);
-}
-
-#[test]
-fn an_ignored_group_is_counted_and_has_no_finding() {
-    let verdict = group_with((Policy::IGNORE_CONFIG, "x, g*"), &[(1, of(Condition::Stalled))]);
-    let check = check(std::slice::from_ref(&verdict), true);
-    assert_eq!((ids(&verdict).len(), check.level, &*check.detail), (0, Level::Ok, "1 group ignored"));
+fn an_ignored_group_has_no_finding() {
+    assert_eq!(group_with((Policy::IGNORE_CONFIG, "x, g*"), &[(1, of(Condition::Stalled))]).findings, []);
 }
 
 #[test]
@@ -89,10 +57,15 @@ fn a_service_without_partitions_is_reported_although_its_pattern_matches_another
 }
 
 #[test]
-fn an_inactive_group_is_counted_and_has_no_finding() {
-    let verdict = group(&[(120_000, Assessment { should_run: false, ..of(Condition::Inactive) })]);
-    let check = check(std::slice::from_ref(&verdict), true);
-    assert_eq!((ids(&verdict).len(), check.level, &*check.detail), (0, Level::Ok, "1 group inactive"));
+fn an_inactive_group_has_no_finding() {
+    assert_eq!(group(&[(120_000, Assessment { should_run: false, ..of(Condition::Inactive) })]).findings, []);
+}
+
+#[test]
+fn an_offset_past_the_log_end_fails_with_the_reset() {
+    let finding = group(&[(0, of(Condition::PastEnd))]).findings.remove(0);
+    assert_eq!(finding.severity, Severity::Fail);
+    assert!(matches!(finding.next.fix(), Some(Fix::ResetToEarliest { .. })), "{finding:?}");
 }
 
 #[test]
@@ -105,7 +78,7 @@ fn an_undeclared_group_beyond_its_limit_is_a_guess_with_the_command_that_declare
     assert!(finding.is_guess());
     assert_eq!(finding.cause, "group g has no consumer, and lags by 1m30s on t");
     assert_eq!(
-        finding.next,
+        finding.next.to_string(),
         "if it is a service, start its consumers; if it is a job, run `logbus groups declare g --job`"
     );
     assert_eq!(group_with((Policy::IGNORE_CONFIG, "g"), &[(5, doubtful)]).findings, []);

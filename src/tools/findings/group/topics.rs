@@ -24,7 +24,7 @@ impl TopicVerdict {
     pub(crate) fn of(states: &[PartitionState<'_>]) -> TopicVerdict {
         let verdicts = || states.iter().map(|state| &state.assessment);
         let lag_where = |is_counted: fn(&Assessment) -> bool| {
-            total_lag(states.iter().filter(move |state| is_counted(&state.assessment)))
+            total_lag(states.iter().filter(move |state| !state.assessment.is_drained && is_counted(&state.assessment)))
         };
         // An outage has the finding about its broker.
         let has_problem = |verdict: &Assessment| verdict.status() != Status::Ok && !verdict.condition.is_outage();

@@ -103,11 +103,11 @@ fn a_group_that_catches_up_has_recovered_when_it_has_not_failed_for_a_third_of_i
 }
 
 #[test]
-fn an_offset_past_the_end_warns_for_a_group_without_a_consumer() {
+fn an_offset_past_the_end_fails_for_a_group_without_a_consumer() {
     let offsets = Result::Ok(Offsets { committed: Some(300), start: 0, end: 100, lag: 0 });
     let seen = PartitionPoll { offsets, ..partition(Group::Empty, &history([]), 0) };
     let verdict = assess(Expectation::default(), vec![seen])[0];
-    assert_eq!((verdict.condition, verdict.status()), (PastEnd, Status::Warn));
+    assert_eq!((verdict.condition, verdict.status()), (PastEnd, Status::Fail));
 }
 
 #[test]

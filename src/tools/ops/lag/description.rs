@@ -35,11 +35,17 @@ pub fn describe_partition(
             percent => format!("falling behind: consumes {percent}% of incoming records"),
         },
         Condition::Rewound => describe_rewind(assessment),
+        Condition::Stalled if assessment.failure.is_none() => describe_standstill(assessment),
         Condition::Stalled => "stalled: has members but no commits".to_owned(),
         Condition::Rebalancing => describe_rebalances(assessment.rebalance_loop.unwrap_or_default()),
         Condition::HeldBack => format!("held back: waiting for {}", held_by.unwrap_or("an open transaction")),
         Condition::PastEnd => describe_past_end(committed.unwrap_or(end), end),
     }
+}
+
+/// Describes a group that makes no progress, and may still be healthy.
+pub fn describe_standstill(assessment: &Assessment) -> String {
+    format!("no commit for {}", logbus_model::format::millis(assessment.idle_ms))
 }
 
 /// Describes how far the committed offset has moved back.

@@ -45,9 +45,10 @@ impl OpenTransactions {
     }
 
     /// Describes the transaction that blocks a group which resumes at this offset of the row's partition.
+    /// A group without one starts at the log start.
     pub fn blocking(&self, row: &PartitionLag, offset: Option<i64>) -> Option<String> {
         let open = self.oldest_in(row)?;
-        (offset? >= open.stable_offset).then(|| open.description.clone())
+        (offset.or(row.start)? >= open.stable_offset).then(|| open.description.clone())
     }
 
     /// Drops the record that was found in a partition, if it is unknown whether an open transaction blocks it.
@@ -85,9 +86,9 @@ async fn describe(cluster: &Cluster, unstable: BTreeMap<At, Range<i64>>) -> BTre
     open
 }
 
-/// Returns the partitions in which some group has committed and has a lag.
-pub(crate) fn lagging_partitions<'a>(cluster: &Cluster, rows: impl Iterator<Item = &'a PartitionLag>) -> Vec<At> {
-    let behind = rows.filter(|row| row.committed.is_some() && row.lag.is_some_and(|lag| lag > 0));
+/// Returns the partitions in which some group has a lag.
+fn lagging_partitions<'a>(cluster: &Cluster, rows: impl Iterator<Item = &'a PartitionLag>) -> Vec<At> {
+    let behind = rows.filter(|row| row.lag > Some(0));
     let mut behind: Vec<At> = behind.map(PartitionLag::at).collect();
     behind.sort_unstable();
     behind.dedup();

@@ -35,6 +35,8 @@ const STREAMS_MEMBER: i16 = 19;
 /// How much later than its timeout a member's departure can be recorded: its last commit may be one auto-commit
 /// interval old, and the other members rejoin at their next heartbeat.
 const MAX_DELAY_MS: i64 = 10_000;
+/// The default session timeout of the newer protocols, which have it in the broker's config.
+const BROKER_SESSION_TIMEOUT_MS: i64 = 45_000;
 
 /// A member, as the coordinator stored it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -84,21 +86,24 @@ pub struct Departure {
 }
 
 impl Departure {
-    fn new(member: StoredMember, time_ms: i64) -> Departure {
+    fn new(mut member: StoredMember, time_ms: i64) -> Departure {
         let inactive_ms = member.last_active_ms.map(|active| time_ms - active);
-        let session = member.session_timeout_ms;
+        let session = member.session_timeout_ms.unwrap_or(BROKER_SESSION_TIMEOUT_MS);
         let poll = member.rebalance_timeout_ms;
         // Heartbeats may have stopped a little before the last commit.
-        let fits =
-            |ms: i64, timeout: Option<i64>| timeout.is_some_and(|t| (t * 9 / 10..=t + MAX_DELAY_MS).contains(&ms));
+        let fits = |ms: i64, timeout: i64| (timeout * 9 / 10..=timeout + MAX_DELAY_MS).contains(&ms);
+        let fits_poll = |ms: i64| poll.is_some_and(|timeout| fits(ms, timeout));
+
         let reason = match inactive_ms {
-            Some(ms) if fits(ms, poll) && fits(ms, session) => LeaveReason::EitherTimeout,
-            Some(ms) if fits(ms, poll) => LeaveReason::PollTimeout,
+            Some(ms) if fits_poll(ms) && fits(ms, session) => LeaveReason::EitherTimeout,
+            Some(ms) if fits_poll(ms) => LeaveReason::PollTimeout,
             Some(ms) if fits(ms, session) => LeaveReason::SessionTimeout,
-            // The newer protocols have their session timeout in the broker, which allows 45 seconds or more by default.
-            Some(ms) if ms < session.unwrap_or(45_000).min(poll.unwrap_or(i64::MAX)) * 9 / 10 => LeaveReason::Closed,
+            Some(ms) if ms < session.min(poll.unwrap_or(i64::MAX)) * 9 / 10 => LeaveReason::Closed,
             _ => LeaveReason::Unknown,
         };
+        if matches!(reason, LeaveReason::SessionTimeout | LeaveReason::EitherTimeout) {
+            member.session_timeout_ms = Some(session);
+        }
         Departure { member, inactive_ms, reason }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::super::details::{FetchQuota, Influences};
 use super::{Case, Cause, PartitionState, Reason};
+use crate::Next;
 use logbus_lag::Condition;
 use logbus_model::SuggestedCommand;
 
@@ -27,20 +28,18 @@ pub(super) fn cause(case: &Case<'_>) -> Option<Cause> {
         candidates.retain(|(quota, _)| quota.names_client);
     }
 
+    let explain = SuggestedCommand::new("explain throttle").arg(&member.client_id);
     match candidates[..] {
         [] => None,
         [(quota, Fit::Limits)] => {
             let condition = if is_only_for_user(quota) { ", if it authenticates as that user" } else { "" };
             let sentence =
                 format!("member {} is throttled by the quota {}{condition}", member.name(), quota.description);
-            Some(Cause::new(Reason::Quota, sentence, &quota.relief))
+            Some(Cause::new(Reason::Quota, sentence, quota.fix.clone().map_or(explain.into(), Next::from)))
         }
         _ => {
-            let explain = SuggestedCommand::new("explain throttle").arg(&member.client_id);
-            Some(Cause::unknown(format!(
-                "check whether a quota throttles member {}: `{explain}` lists them; if not, check that consumer's log",
-                member.name()
-            )))
+            let advice = Next::from(format!("check whether a quota throttles member {}: ", member.name()));
+            Some(Cause::unknown(advice.then(explain).then(" lists them; if not, check that consumer's log")))
         }
     }
 }

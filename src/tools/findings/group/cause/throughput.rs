@@ -4,10 +4,13 @@ use super::super::details::{Member, Roster, Style};
 use super::super::total_lag;
 use super::{Case, Cause, PartitionState, Reason};
 use crate::cluster::count;
+use crate::{Fix, Next};
 use logbus_model::{SuggestedCommand, format};
 
 /// A partition is hot if it gets this many times as many records as the median one.
 const HOT_FACTOR: f64 = 2.0;
+/// A hot partition that needs this share of a consumer is too much for it. Measured rates vary by about the rest.
+const HOT_LOAD: f64 = 0.85;
 /// Some partitions explain a topic's lag if they have this share of it.
 const LAG_SHARE: f64 = 0.8;
 /// A member is slow if it processes less than this share of what another one does.
@@ -48,25 +51,32 @@ fn subscribers<'a>(case: &Case<'a>, roster: &'a Roster) -> impl Iterator<Item = 
     roster.members.iter().enumerate().filter(move |(_, member)| member.subscribes_to(topic))
 }
 
+/// A consumer takes its partitions in turn, so those beside the hot one may have the most lag.
 fn hot_partition(case: &Case<'_>) -> Option<Cause> {
-    let example = case.example;
     let mut rates = Vec::from_iter(case.of_topic().map(PartitionState::in_rate));
     rates.sort_unstable_by(f64::total_cmp);
     let median = rates[(rates.len() - 1) / 2];
 
-    let is_hot = |state: &&PartitionState<'_>| state.in_rate() > HOT_FACTOR * median;
+    let member = case.example.member;
+    let hot = Vec::from_iter(case.of_topic().filter(|state| state.in_rate() > HOT_FACTOR * median));
+    let hottest =
+        hot.iter().filter(|state| state.member == member).max_by(|a, b| a.in_rate().total_cmp(&b.in_rate()))?;
+
     // Otherwise its consumer would keep up if it had only this partition.
     let exceeds_one_consumer =
-        example.member.is_none() || example.in_rate() > throughput(case, example.member) || has_one_partition(case);
-    if !is_hot(&example) || !exceeds_one_consumer || !has_most_lag(case, case.of_topic().filter(is_hot)) {
+        member.is_none() || hottest.in_rate() > HOT_LOAD * throughput(case, member) || has_one_partition(case);
+    let is_affected = |state: &&PartitionState<'_>| {
+        hot.iter().any(|hot| hot.partition == state.partition || hot.member.is_some() && hot.member == state.member)
+    };
+    if !exceeds_one_consumer || !has_most_lag(case, case.of_topic().filter(is_affected)) {
         return None;
     }
 
-    let percent = (100.0 * example.in_rate() / rates.iter().sum::<f64>()).round();
-    let sentence = format!("{} gets {percent}% of the records, and only one consumer can read it", example.name());
-    let skew = SuggestedCommand::new("topics skew").arg(example.topic);
-    let next = format!("spread the producers' keys, or make that consumer faster; `{skew}` names the hot keys");
-    Some(Cause::new(Reason::HotPartition, sentence, next))
+    let percent = (100.0 * hottest.in_rate() / rates.iter().sum::<f64>()).round();
+    let sentence = format!("{} gets {percent}% of the records, and only one consumer can read it", hottest.name());
+    let skew = SuggestedCommand::new("topics skew").arg(hottest.topic);
+    let next = Next::from("spread the producers' keys, or make that consumer faster; ").then(skew);
+    Some(Cause::new(Reason::HotPartition, sentence, next.then(" names the hot keys")))
 }
 
 /// Returns whether the example is its member's only partition of the topic.
@@ -133,7 +143,7 @@ fn capacity(case: &Case<'_>, roster: &Roster) -> Cause {
             let next = "make the application faster, or repartition its input; more instances do not help";
             return Cause::new(Reason::TooFewPartitions, sentence, next);
         }
-        let alter = SuggestedCommand::new("topics alter").arg(topic).option("--partitions", members).flag("--dry-run");
+        let alter = Fix::AddPartitions { topic: topic.to_owned(), count: members };
         return Cause::new(Reason::TooFewPartitions, sentence, alter).with_caution(REORDERS_KEYS);
     }
 

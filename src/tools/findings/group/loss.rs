@@ -1,17 +1,16 @@
 //! The finding about records that a group has missed because deletion overtook it.
 
+use super::{PartitionState, about, total_lag};
 use crate::cluster::count;
 use crate::forecasts::raise_retention;
-use crate::group::{PartitionState, about, total_lag};
-use crate::{Evidence, Finding, Kind, Severity};
+use crate::{Evidence, Finding, Fix, Kind, Next, Severity};
 use logbus_forecast::retention::Limit;
-use logbus_model::SuggestedCommand;
 
 /// After a jump to the log end, the age of the backlog says nothing. A retention below this is then the likely cause.
 const SHORT_RETENTION_MS: i64 = 3_600_000;
 
 /// Returns the finding, and a short form of it.
-pub(crate) fn evaluate(group: &str, states: &[PartitionState<'_>]) -> Option<(Finding, String)> {
+pub(super) fn evaluate(group: &str, states: &[PartitionState<'_>]) -> Option<(Finding, String)> {
     let affected = || states.iter().filter_map(|state| Some((state, state.assessment.lost?)));
     let (example, _) = affected().rev().max_by_key(|(_, records)| *records)?;
     let PartitionState { topic, partition, .. } = *example;
@@ -40,7 +39,7 @@ pub(crate) fn evaluate(group: &str, states: &[PartitionState<'_>]) -> Option<(Fi
 }
 
 /// Returns the preview that raises the retention, unless something else may have deleted the records.
-fn next_step(state: &PartitionState<'_>) -> String {
+fn next_step(state: &PartitionState<'_>) -> Next {
     let topic = state.topic;
     let policy = state.retention.unwrap_or_default();
     let age_ms = state.assessment.age.map(|age| age.ms).filter(|_| state.lag > 0);
@@ -56,17 +55,17 @@ fn next_step(state: &PartitionState<'_>) -> String {
         (None, None) => format!(
             "produce the lost records again if they are needed; check that neither the retention of {topic} nor a trim \
              deletes more"
-        ),
+        )
+        .into(),
     }
 }
 
 /// Names the reset that recovers the skipped records in some partitions of one topic.
 fn describe_reset(group: &str, states: &[&PartitionState<'_>]) -> String {
     let records: i64 = states.iter().map(|state| state.assessment.recoverable).sum();
-    let indexes = Vec::from_iter(states.iter().map(|state| state.partition.to_string()));
-    let partitions = format!("{}:{}", states[0].topic, indexes.join(","));
+    let partitions = states.iter().map(|state| state.partition).collect();
     let reset =
-        SuggestedCommand::new("groups reset-offsets").arg(group).option("--topic", &partitions).flag("--to-earliest");
+        Fix::ResetToEarliest { group: group.to_owned(), topic: states[0].topic.to_owned(), partitions }.command();
     let skipped = count(records as usize, "skipped record");
     format!("if its auto.offset.reset is latest, stop its consumers and run `{reset}` to recover {skipped}")
 }
