@@ -77,7 +77,8 @@ impl Frontends {
 
     fn level_of_mcp(&self) -> Option<String> {
         let request = tool_request(1, "health", &json!({}));
-        let response = run_with_stdin(&mut self.command("mcp"), &request.to_string()).out;
+        let mut mcp = self.command(&format!("mcp --connect-url {}", self.connect.url()));
+        let response = run_with_stdin(&mut mcp, &request.to_string()).out;
         let response: Value = serde_json::from_str(&response).ok()?;
         level_in(response["result"]["content"][0]["text"].as_str()?, "/level")
     }
