@@ -274,7 +274,7 @@ describe("groups", () => {
     await row("invoices-0").waitFor();
     await press("Reset offsets…");
     await preview({ to: "earliest" }, /member/);
-    assert.equal(await dialog().getByRole("button", { name: "Confirm" }).count(), 0);
+    assert.ok(await dialog().getByRole("button", { name: "Confirm" }).isDisabled());
     await press("Close", dialog().locator(".dialog-footer"));
   });
 
@@ -313,7 +313,7 @@ describe("groups", () => {
     await checkbox("all groups on this page").click();
     await press("Delete the selected groups");
     await preview(null, /Nothing is deleted, because 1 group cannot be deleted: trial-c/);
-    assert.equal(await dialog().getByRole("button", { name: "Confirm" }).count(), 0);
+    assert.ok(await dialog().getByRole("button", { name: "Confirm" }).isDisabled());
     await press("Close", dialog().locator(".dialog-footer"));
 
     await checkbox("trial-c").click();
@@ -513,6 +513,7 @@ describe("whole clusters", () => {
     await act("Cancel all…", null, /logbus partitions reassign cancel/);
     await done();
     await see("No reassignment is in progress");
+    await see("The plan to drain broker 2 has stopped");
     await run("brokers throttle --rate 1MB");
     await act("Remove throttles…", null, /logbus brokers throttle --clear/);
     await done();

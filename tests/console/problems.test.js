@@ -4,8 +4,6 @@
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { test as unitTest } from "node:test";
-import { suggestedFix } from "../../src/admin/daemon/console/static/lib/fixes.js";
 import { open } from "./support/browser.js";
 import { startConnect } from "./support/connect.js";
 import {
@@ -85,7 +83,7 @@ test("a group's problem is a banner on its own page, and only a badge on the oth
   await see(`Group ${group} `, banner());
   await banner().locator(".problem", { hasText: group }).getByRole("link", { name: "Details" }).first().click();
   await see(`Group ${group} `, page.locator(".cause"));
-  await see("partition", page.locator(".facts"));
+  await see("Partition", page.locator(".facts"));
   await page.getByRole("link", { name: `Topic ${LONGEST_TOPIC}` }).waitFor();
   await assertSound("diagnosis of a group");
 
@@ -97,7 +95,7 @@ test("a group's problem is a banner on its own page, and only a badge on the oth
 
 test("an outage is a banner on every page, and keeps a problem from looking ended", async () => {
   const outage = { id: "cluster-unreachable", subject: "cluster", cause: "no broker responds", is_outage: true };
-  const rest = { level: "fail", effects: [], next: "logbus doctor", group: null, count: 1, evidence: null };
+  const rest = { level: "fail", effects: [], next_pieces: [], since: null, group: null, count: 1, evidence: null };
   const json = { ...(await status()), problems: [{ ...outage, ...rest }] };
   await page.route("**/shop/status", (route) => route.fulfill({ json }));
   for (const path of ["/topics", "/groups/billing", "/problems/broker-down:1"]) {
@@ -134,10 +132,27 @@ test("a finding opens its diagnosis, which previews its fix, and says when it ha
   assert.equal(await page.getByRole("button", { name: /…$/ }).count(), 0);
 
   await open(page, link);
-  await act("Reset offsets…", null, /--to-earliest/);
+  await act("Reset the offsets…", null, /--to-earliest/);
   await done();
   await see(/^This problem has ended$/);
   await assertSound("ended problem");
+});
+
+test("a problem that the page has not seen has not ended", async () => {
+  for (const id of ["group-stalled:nobody", "no-such-kind"]) {
+    await go(`/problems/${id}`);
+    await see("No problem has this ID");
+  }
+});
+
+test("a problem that is no longer listed has not ended until its subject is cleared", async () => {
+  const json = await status();
+  const { id } = json.problems.find((problem) => problem.group !== null);
+  await go(`/problems/${id}`);
+  await see(/^Since \d{4}-/);
+
+  await page.route(/\/shop\/status(\?group=.*)?$/, (route) => route.fulfill({ json: { ...json, problems: [] } }));
+  await see("This problem is not reported now, but it may continue");
 });
 
 test("a failed connector is restarted from its diagnosis", async () => {
@@ -179,25 +194,4 @@ test("the time zone is chosen beside the theme", async () => {
   await page.getByLabel("Account and settings").click();
   await page.locator(".user-menu").getByRole("combobox").waitFor();
   await assertSound("settings");
-});
-
-unitTest("a suggested command becomes an action only if the console would do exactly the same", () => {
-  const action = (next, group = null) => JSON.parse(JSON.stringify(suggestedFix({ next, group })?.action ?? null));
-  const reset = { type: "reset_offsets", topic: "t", partitions: [0, 2], to: "offset", value: "8" };
-  const command = "logbus groups reset-offsets --topic t:0,2 --to-offset 8";
-  assert.deepEqual(action(`${command} -- '--it'\\''s \`odd\`'`), { ...reset, group: "--it's `odd`" });
-  assert.deepEqual(action(`stop its consumers, and run \`${command} g\``, "g"), { ...reset, group: "g" });
-  assert.deepEqual(action("logbus partitions elect --all --dry-run"), { type: "elect_leaders" });
-
-  for (const next of [
-    `check member \`${command} other\``,
-    `${command} g --evict`,
-    `${command} g --topic second`,
-    `${command} 'a'$'\\x0a''b'`,
-    "logbus partitions elect --all --unclean --dry-run",
-    "logbus brokers throttle --clear --topic t",
-    "logbus configs set --topic t retention.bytes=BYTES",
-    "logbus doctor",
-  ])
-    assert.equal(action(next, "g"), null, next);
 });

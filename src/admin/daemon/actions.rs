@@ -1,7 +1,9 @@
 //! The console's requests and responses for the actions of `logbus_actions`.
 
+mod cordon;
 pub(crate) mod editors;
 mod fields;
+mod fixes;
 pub(crate) mod input;
 pub(crate) mod limits;
 mod lockout;

@@ -19,7 +19,7 @@ pub use placement::Placement;
 pub use reassign::{Reassign, Reassignment};
 pub use throttle::ChangeThrottles;
 pub use throttle_plan::ThrottlePlan;
-pub use watcher::ReassignmentWatcher;
+pub use watcher::{PlanEnd, ReassignmentWatcher};
 
 use crate::{Result, list, topics};
 use logbus_client::{At, Cluster};

@@ -127,8 +127,16 @@ impl PlanProgress {
 /// Measures the rates of plans from repeated polls.
 #[derive(Debug, Default)]
 pub struct PlanMeter {
-    /// For each plan, the time of a poll, and the bytes that were done and left.
-    polls: BTreeMap<String, VecDeque<(Instant, u64, u64)>>,
+    /// The recent polls of each plan, oldest first.
+    polls: BTreeMap<String, VecDeque<Poll>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Poll {
+    at: Instant,
+    moves: usize,
+    done_bytes: u64,
+    left_bytes: u64,
 }
 
 impl PlanMeter {
@@ -143,24 +151,44 @@ impl PlanMeter {
     fn measure(&mut self, plan: &mut PlanProgress, now: Instant) {
         let polls = self.polls.entry(plan.id.clone()).or_default();
         let left = plan.total_bytes.saturating_sub(plan.done_bytes);
-        while polls.len() > 1 && polls.front().is_some_and(|(then, ..)| now - *then > RATE_WINDOW) {
+        let moves = plan.finished + plan.moving + plan.not_started;
+
+        // A cancelled move takes its bytes out of the totals, so earlier polls are no longer comparable.
+        polls.retain(|poll| poll.moves == moves);
+        while polls.len() > 1 && polls.front().is_some_and(|poll| now - poll.at > RATE_WINDOW) {
             polls.pop_front();
         }
-        if let Some(&(then, done_then, left_then)) = polls.front().filter(|(then, ..)| *then < now) {
-            let seconds = (now - then).as_secs_f64();
-            plan.bytes_per_second = Some(plan.done_bytes.saturating_sub(done_then) as f64 / seconds);
+
+        if let Some(first) = polls.front().filter(|poll| poll.at < now) {
+            let seconds = (now - first.at).as_secs_f64();
+            plan.bytes_per_second = Some(plan.done_bytes.saturating_sub(first.done_bytes) as f64 / seconds);
             // Producers add to the remainder, so it shrinks more slowly than the copies grow.
-            let shrinking = left_then.saturating_sub(left) as f64 / seconds;
+            let shrinking = first.left_bytes.saturating_sub(left) as f64 / seconds;
             plan.time_left_ms =
                 (shrinking >= 1.0 && !plan.is_stopped).then(|| (left as f64 / shrinking).ceil() as u64 * 1000);
         }
-        polls.push_back((now, plan.done_bytes, left));
+        polls.push_back(Poll { at: now, moves, done_bytes: plan.done_bytes, left_bytes: left });
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_bytes_of_a_cancelled_move_are_no_progress() {
+        let mut meter = PlanMeter::default();
+        let start = Instant::now();
+        let mut poll = |seconds, moving, done_bytes, total_bytes| {
+            let mut plan = PlanProgress { moving, done_bytes, total_bytes, ..PlanProgress::default() };
+            meter.measure(&mut plan, start + Duration::from_secs(seconds));
+            plan.time_left_ms
+        };
+
+        poll(0, 2, 0, 5_000);
+        assert_eq!(poll(1, 1, 100, 1_000), None);
+        assert_eq!(poll(2, 1, 200, 1_000), Some(8_000));
+    }
 
     #[test]
     fn a_remainder_that_grows_has_no_time_left() {

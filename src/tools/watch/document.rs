@@ -11,7 +11,7 @@ use super::partition::State;
 use super::rows::{self, BrokerRow, GroupRow, Health, PartitionRow, Row as _, TopicRow};
 use super::samples::BrokerStatus;
 use super::status::{Status, Surveys};
-use logbus_findings::{Evidence, Overall};
+use logbus_findings::{Evidence, Fix, Overall};
 use logbus_model::SortRows as _;
 use logbus_ops::health;
 use logbus_ops::tiering::TierSize;
@@ -92,11 +92,18 @@ pub struct Finding {
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<String>,
     level: Level,
-    /// The cause, and when it began.
+    /// The cause.
     cause: String,
     effects: Vec<String>,
-    /// A command that shows more detail.
+    /// The next step: a command that starts with `logbus`, or else a sentence of advice.
     next: String,
+    /// The change that ends the problem, if there is one. `type` names it, and the other fields are its arguments.
+    #[schema(value_type = Option<Object>)]
+    fix: Option<Fix>,
+    /// When the problem began.
+    since: Option<String>,
+    /// Whether `since` is only when it was first seen, so that it may have begun earlier.
+    since_or_earlier: bool,
     /// The measurements. Their fields depend on the kind of finding.
     #[schema(value_type = Option<Object>)]
     evidence: Evidence,
@@ -105,13 +112,16 @@ pub struct Finding {
 impl Finding {
     /// Converts a finding to its JSON form.
     pub fn of(found: logbus_findings::Finding) -> Finding {
-        let logbus_findings::Finding { id, severity, cause, effects, next, evidence } = found;
+        let logbus_findings::Finding { id, severity, cause, effects, next, evidence, since, .. } = found;
         Finding {
             id: Some(id.to_string()),
             level: findings::health_of(severity).into(),
             cause,
             effects,
-            next,
+            next: next.to_string(),
+            fix: next.fix().cloned(),
+            since: since.map(|since| rfc3339(since.ms)),
+            since_or_earlier: since.is_none_or(|since| since.or_earlier),
             evidence,
         }
     }
@@ -235,11 +245,10 @@ impl ClusterSnapshot {
     pub fn document(&self) -> Document {
         let brokers: Vec<Broker> = rows::brokers(self).into_iter().map(Broker::from).collect();
         let topics = rows::topics(self);
-        let groups = rows::groups(self);
 
-        let status = Status::of(self, &groups, Surveys::Optional);
+        let (status, groups) = Status::with_group_rows(self, Surveys::Optional);
         let level = Level::of(&status.overall);
-        let missing: Vec<String> = status.missing_data().into_iter().map(|lack| lack.text).collect();
+        let missing: Vec<String> = status.missing_data().map(|lack| lack.text).collect();
         let findings: Vec<Finding> = status.findings.into_iter().map(Finding::of).collect();
 
         let totals = rows::totals(self, &topics, &groups).into();

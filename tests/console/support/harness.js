@@ -71,16 +71,16 @@ async function resetTab() {
   page.errors = [];
 }
 
-/** Declares a test. `body` gets the test's own sandbox. An error in the browser's console fails the test. */
+/** Declares a test. `body` gets the test's own sandbox and context. An error in the browser's console fails the test. */
 export function test(name, body) {
-  nodeTest(name, async () => {
+  nodeTest(name, async (context) => {
     const sandbox = new Sandbox();
     try {
       await withDiagnostics(async () => {
         browser ??= await launch(shared);
         page ??= await newPage(browser);
         expectedErrors = [SLOW_RESPONSE];
-        await body(sandbox);
+        await body(sandbox, context);
         const isExpected = (error) => expectedErrors.some((pattern) => pattern.test(error));
         assert.deepEqual(
           page.errors.filter((error) => !isExpected(error)),

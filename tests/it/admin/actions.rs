@@ -3,6 +3,7 @@
 mod connector_editor;
 mod connectors;
 mod details;
+mod fixes;
 mod frontends;
 mod groups;
 mod partitions;
@@ -42,6 +43,11 @@ impl Console {
     fn post(&self, step: &str, body: &Value) -> HttpResponse {
         let path = format!("/api/clusters/{}/actions/{step}", self.cluster);
         send_to(&self.authority, "POST", &path, &body.to_string(), &self.headers).unwrap()
+    }
+
+    fn get(&self, view: &str) -> Value {
+        let path = format!("/api/clusters/{}/{view}", self.cluster);
+        send_to(&self.authority, "GET", &path, "", &self.headers).unwrap().json()
     }
 
     /// Previews an action, and checks that the equivalent command parses.

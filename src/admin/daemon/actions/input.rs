@@ -16,6 +16,7 @@ use logbus_actions::credentials::DeleteUser;
 use logbus_actions::groups::{
     DeclareGroups, DeleteAllGroups, DeleteGroup, DeleteOffsets, OffsetsSource, ResetOffsets, RestoreOffsets,
 };
+use logbus_actions::partitions::reassign::DEFAULT_THROTTLE;
 use logbus_actions::partitions::{
     BALANCE_TOLERANCE_PERCENT, CancelReassignments, ChangeThrottles, ElectLeaders, Goal, Partitions, Placement,
     Reassign, throttle,
@@ -40,9 +41,6 @@ use logbus_ops::topics::NewTopic;
 use logbus_registry::{Compatibility, Setting};
 use logbus_text::units::without_unit;
 
-/// The default replication throttle of a reassignment, as in `top`.
-const DEFAULT_THROTTLE: &str = "50MB";
-
 /// Returns a short imperative description, which holds no secret and no record content.
 pub(crate) fn title(request: &Request) -> String {
     match request {
@@ -62,7 +60,13 @@ pub(super) fn parse(
     request: Request,
     undo_file: &dyn Fn(&str, &Subject) -> Result<PathBuf>,
 ) -> Result<Box<dyn AnyAction>> {
+    // A fix accepts no input that its plain request refuses.
+    if let Some(plain) = request.behind_fix() {
+        parse(plain, undo_file)?;
+    }
+
     Ok(match request {
+        Request::Fix { fix } => logbus_actions::fix::action(&fix, DEFAULT_THROTTLE),
         Request::ElectLeaders { topic, partition } => {
             Box::new(ElectLeaders(ElectionType::Preferred, select(topic, partition)?))
         }
@@ -102,7 +106,7 @@ pub(super) fn parse(
             let source = OffsetsSource::File(undo_file(&undo_id, &Subject::Group(group))?);
             Box::new(RestoreOffsets { source, undo_file: None, is_forced: false })
         }
-        Request::DrainBroker { broker, throttle } => reassign(Goal::Drain(vec![broker]), throttle)?,
+        Request::DrainBroker { broker, throttle, .. } => reassign(Goal::Drain(vec![broker]), throttle)?,
         Request::RestoreReplicas { broker, undo_id, throttle } => {
             reassign(Goal::File(undo_file(&undo_id, &Subject::Broker(broker))?), throttle)?
         }
@@ -236,7 +240,7 @@ fn chosen(partitions: Option<Vec<i32>>) -> Result<Option<Vec<i32>>> {
 }
 
 fn reassign(goal: Goal, rate: Option<Scalar>) -> Result<Box<dyn AnyAction>> {
-    let rate = throttle::parse_rate(rate.as_ref().map_or(DEFAULT_THROTTLE, |rate| &rate.0));
+    let rate = rate.map_or(Ok(DEFAULT_THROTTLE), |rate| throttle::parse_rate(&rate.0));
     let rate = rate.map_err(|reason| ActionError::usage(format!("invalid throttle: {reason}")))?;
     Ok(Box::new(Reassign::in_batches(goal, Some(rate))))
 }

@@ -1,6 +1,7 @@
 //! Checks the number and the lengths of the names in a request, before anything uses them.
 
 use super::editors::ConnectorEdit;
+use super::fixes;
 use super::request::Request;
 use logbus_connect::NAME_KEY;
 
@@ -13,6 +14,10 @@ const MAX_SELECTED: usize = 100;
 
 /// Returns the reason why a request is refused, if there is one.
 pub(crate) fn check(request: &Request) -> Result<(), String> {
+    if let Some(plain) = request.behind_fix() {
+        return check(&plain);
+    }
+
     match request {
         Request::DeleteSchemas { version: Some(number), .. } if !matches!(i32::try_from(*number), Ok(1..)) => {
             return Err(format!("{number} is not a version: expected a number from 1"));
@@ -58,6 +63,7 @@ fn check_new_connector(edit: &ConnectorEdit) -> Result<(), &'static str> {
 /// Returns the names of what a request acts on.
 fn names(request: &Request) -> Vec<&String> {
     match request {
+        Request::Fix { fix } => fixes::names(fix),
         Request::CreateTopic { topic, .. }
         | Request::AddPartitions { topic, .. }
         | Request::DeleteTopic { topic }

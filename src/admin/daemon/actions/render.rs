@@ -4,7 +4,7 @@ use super::fields::NewRecord;
 use super::request::Request;
 use super::runner::{ActionContext, Column, Preview, Run, RunResponse, Table};
 use super::sentences::sentences;
-use super::{input, lockout, undo};
+use super::{cordon, input, lockout, undo};
 use crate::access::ClientChange;
 use crate::clusters::ClusterContext;
 use crate::clusters::undo_files::{self, ON_DAEMON_HOST};
@@ -20,16 +20,29 @@ use logbus_text::table::{self, Side};
 use logbus_transfer::read;
 use logbus_wire::batch::Record;
 
-/// Previews the action of a request. The run is returned beside the preview, whose own plan stays empty. So is
-/// the effect of a reassignment on each broker.
-pub(crate) async fn preview(
-    caller: &ClusterContext,
-    request: &Request,
-) -> ApiResult<(Preview, Option<Run>, Vec<BrokerImpact>)> {
+/// A preview, its run if it can run, and the effect of a reassignment on each broker.
+type Previewed = (Preview, Option<Run>, Vec<BrokerImpact>);
+
+/// Previews all that a request changes.
+pub(crate) async fn preview(caller: &ClusterContext, request: &Request) -> ApiResult<Previewed> {
+    let (mut preview, mut run, brokers) = preview_action(caller, request).await?;
+
+    if let Request::DrainBroker { broker, cordon: true, .. } = *request.behind_fix().as_ref().unwrap_or(request)
+        && let Some(drain) = run.take()
+    {
+        run = Some(Box::pin(cordon::add_to_drain(caller, broker, &mut preview, drain)).await);
+    }
+    Ok((preview, run, brokers))
+}
+
+pub(super) async fn preview_action(caller: &ClusterContext, request: &Request) -> ApiResult<Previewed> {
     let action = input::parse(request.clone(), &|id, subject| caller.managed.undo_files.find(id, subject))?;
     check_resend(caller, request).await?;
     let context = context(caller, request)?;
     let dialog = action.dialog(&context).await?;
+
+    let plain = request.behind_fix();
+    let request = plain.as_ref().unwrap_or(request);
 
     let lockouts = lockout::warnings(caller, request);
     let mut warnings = Vec::from_iter(lockouts.iter().chain(&dialog.report.warnings).map(Warning::to_string));
@@ -62,6 +75,7 @@ pub(crate) async fn preview(
             .confirm_with
             .map(|name| if name.is_empty() { caller.managed.config.name.clone() } else { name }),
         is_destructive: report.risk != Risk::None,
+        is_blocked: report.blocked.is_some() && report.denied.is_none(),
     };
     Ok((preview, dialog.confirm.map(|confirm| plan(caller, context, request.clone(), confirm)), report.brokers))
 }
@@ -191,7 +205,7 @@ fn plan(caller: &ClusterContext, context: Context, request: Request, confirm: Co
             let lines = sentences(report.lines.iter().cloned().chain(problems));
             let has_errors = report.errors().next().is_some();
             let undo = report.undo.and_then(|undo| undo::reverse(request, undo, &caller.managed.undo_files));
-            Ok(RunResponse { lines, has_errors, undo })
+            Ok(RunResponse { lines, has_errors, undo, before_undo: None })
         })
     })
 }

@@ -6,9 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::editors::{ConnectorEdit, NewSchema};
 use super::fields::{AclBinding, ConfigResource, ConnectorOperation, Header, NewRecord, ResetTarget, Scalar};
+use super::fixes;
 use super::users::Password;
 use crate::access::ClientChange;
 use logbus_connect::connector_id;
+use logbus_findings::Fix;
 use logbus_lag::DeclaredRole;
 
 /// The subject under which a change of the registry's default is audited.
@@ -21,6 +23,8 @@ const GLOBAL_SUBJECT: &str = "__GLOBAL";
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Request {
+    /// Runs the fix of a finding.
+    Fix { fix: Fix },
     /// Elects the preferred leaders of a partition, a topic or the whole cluster.
     ElectLeaders { topic: Option<String>, partition: Option<i32> },
     /// Creates a topic. The cluster's defaults apply to omitted fields.
@@ -62,8 +66,13 @@ pub(crate) enum Request {
     DeleteGroups { groups: BTreeSet<String> },
     /// Undoes a reset or a group's deletion.
     RestoreOffsets { group: String, undo_id: String },
-    /// Moves all replicas off a broker.
-    DrainBroker { broker: i32, throttle: Option<Scalar> },
+    /// Moves all replicas off a broker, and cordons it if that is requested and possible.
+    DrainBroker {
+        broker: i32,
+        throttle: Option<Scalar>,
+        #[serde(default)]
+        cordon: bool,
+    },
     /// Undoes a drain.
     RestoreReplicas { broker: i32, undo_id: String, throttle: Option<Scalar> },
     /// Cancels the reassignments of a partition, a topic or the whole cluster.
@@ -157,6 +166,11 @@ pub(crate) enum Request {
 }
 
 impl Request {
+    /// Returns the plain request that makes the same change, if this is a fix that has one.
+    pub(crate) fn behind_fix(&self) -> Option<Request> {
+        if let Request::Fix { fix } = self { fixes::plain_request(fix) } else { None }
+    }
+
     /// Returns the Connect cluster, if the request names one.
     pub(crate) fn connect_cluster(&self) -> Option<&str> {
         match self {
@@ -171,6 +185,7 @@ impl Request {
     /// Returns what the request changes, if brokers do not audit it.
     pub(crate) fn client_change(&self) -> Option<ClientChange> {
         Some(match self {
+            Request::Fix { .. } => return self.behind_fix()?.client_change(),
             Request::ResetOffsets { group, .. } | Request::RestoreOffsets { group, .. } => {
                 ClientChange::Offsets(group.clone())
             }

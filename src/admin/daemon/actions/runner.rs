@@ -33,6 +33,8 @@ pub(crate) struct Preview {
     pub confirm_with: Option<String>,
     /// Whether the action deletes, skips or denies something.
     pub is_destructive: bool,
+    /// Whether only the cluster's state keeps the action from running, so that a later preview may succeed.
+    pub is_blocked: bool,
 }
 
 /// Rows of text under a header.
@@ -64,4 +66,7 @@ pub(crate) struct RunResponse {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_errors: bool,
     pub(super) undo: Option<Request>,
+    /// The change that has to run before `undo` can.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) before_undo: Option<Request>,
 }

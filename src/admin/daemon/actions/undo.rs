@@ -21,7 +21,7 @@ pub(super) fn reverse(mut request: Request, undo: Undo, files: &UndoFiles) -> Op
             let undo_id = files.register(Subject::Group(group.clone()), file);
             Some(Request::RestoreOffsets { group: group.clone(), undo_id })
         }
-        (Request::DrainBroker { broker, throttle }, Undo::Replicas(file)) => {
+        (Request::DrainBroker { broker, throttle, .. }, Undo::Replicas(file)) => {
             let undo_id = files.register(Subject::Broker(*broker), file);
             Some(Request::RestoreReplicas { broker: *broker, undo_id, throttle: throttle.take() })
         }

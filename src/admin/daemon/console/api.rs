@@ -11,6 +11,7 @@ mod explanation;
 mod groups;
 mod history;
 mod load;
+mod next;
 mod operations;
 mod overview;
 mod records;
@@ -29,8 +30,8 @@ use crate::http::routing::{get, post};
 use crate::{Daemon, Problem};
 use logbus_client::{ClientError, ErrorKind};
 use logbus_watch::ClusterSnapshot;
-use logbus_watch::findings::missing_data;
 use logbus_watch::parts::Part;
+use logbus_watch::status::{Status, Surveys};
 
 /// Maximum time that a view waits for data that the snapshot does not have.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -111,7 +112,7 @@ async fn unless_denied<T>(
 
 /// Returns the error for something that is not in the snapshot. Only fresh data proves that it does not exist.
 fn not_in_snapshot(snapshot: &ClusterSnapshot, part: Part, what: &str) -> Problem {
-    if snapshot.is_fresh(part) && missing_data(snapshot).is_empty() {
+    if snapshot.is_fresh(part) && Status::of(snapshot, Surveys::Optional).missing_data().next().is_none() {
         return Problem::not_found(format!("{what} does not exist, or you are not authorized to describe it"));
     }
     unavailable(format!("{what} is not in the last known state, which is incomplete"))

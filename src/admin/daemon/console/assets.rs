@@ -40,7 +40,7 @@ const FILES: &[(&str, &str)] = files!(
     "views/query.js" "views/query-result.js" "views/query-tables.js"
     "lib/time-zone.js" "ui/time-input.js" "ui/record-columns.js" "styles/records.css"
     "ui/selection.js" "ui/manage-forms.js" "styles/manage.css"
-    "lib/fixes.js" "ui/problems.js" "views/problem.js" "styles/problems.css"
+    "ui/evidence.js" "ui/problems.js" "views/problem.js" "styles/problems.css"
 );
 
 pub(crate) fn router() -> Router<Daemon> {

@@ -8,6 +8,9 @@ use serde_json::{Map, Value, json};
 const MAX_RESULT_BYTES: usize = 32 << 10;
 /// The part of that which is reserved for the notes about truncation.
 const RESERVED_BYTES: usize = 3 << 10;
+/// The parts of it for records, and for the cursor that continues after them.
+const MAX_RECORDS_BYTES: usize = 22 << 10;
+pub(super) const MAX_CURSOR_BYTES: usize = 4 << 10;
 const MAX_TRUNCATION_NOTES: usize = 6;
 const MAX_PATH_BYTES: usize = 60;
 /// A field below this size is not worth truncating.
@@ -51,6 +54,16 @@ pub(super) fn result_text(result: Value, is_partial: bool, notes: Vec<String>) -
         }
     }
     result.to_string()
+}
+
+/// Returns how many of the records fit in a result. The first always does, because its text can be truncated.
+pub(super) fn fitting_records<'a>(records: impl Iterator<Item = &'a Value>) -> usize {
+    let mut bytes = 0;
+    let fitting = records.take_while(|record| {
+        bytes += size(record);
+        bytes <= MAX_RECORDS_BYTES
+    });
+    fitting.count().max(1)
 }
 
 /// Shortens an error, which may quote the client's input.

@@ -15,6 +15,7 @@ const LIST: &[Parameter] = &[CLUSTER, FILTER, LIMIT];
 
 /// The actions that can be previewed. Those with records or passwords are left out.
 const ACTIONS: &[&str] = &[
+    "fix",
     "reset_offsets",
     "delete_group",
     "create_topic",
@@ -32,6 +33,7 @@ const ACTIONS: &[&str] = &[
 ];
 
 const ACTION_FIELDS: &str = "The fields of the action; ? marks optional ones. \
+    fix: fix (the object `fix` of a finding). \
     reset_offsets: group, to (earliest, latest, time, offset or shift), value?, topic?, partitions? (a list). \
     delete_group: group. \
     create_topic: topic, partitions?, replication_factor?, configs? (an object). \
@@ -83,7 +85,7 @@ const TOOLS: &[Tool] = &[
         id: ToolId::Health,
         name: "health",
         description: "Checks a cluster. Returns its brokers and its problems, worst first, each with the cause, the \
-            effects, the evidence and the next command. Start here.",
+            effects, the start, the evidence, the next command and the fix. Start here.",
         parameters: &[CLUSTER],
     },
     Tool {
@@ -120,7 +122,8 @@ const TOOLS: &[Tool] = &[
     Tool {
         id: ToolId::ExplainGroup,
         name: "explain_group",
-        description: "Explains why a consumer group lags, is stuck or rebalances. Also returns its members and offsets.",
+        description: "Explains why a consumer group lags, is stuck or rebalances. Also returns its members, and its \
+            offsets by lag.",
         parameters: &[CLUSTER, Parameter::required("group", Text, "The group's ID.")],
     },
     Tool {
@@ -181,6 +184,7 @@ const TOOLS: &[Tool] = &[
                 read:uncommitted includes open and aborted transactions.",
             ),
             Parameter::optional("limit", Integer(1, 100), "Maximum number of records. The default is 10."),
+            Parameter::optional("cursor", Text, "Continues after an earlier result. Keep the other arguments."),
         ],
     },
     Tool {

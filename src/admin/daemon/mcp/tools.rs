@@ -1,19 +1,24 @@
 //! Builds the result of each tool from the responses of the console's API and the REST API.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::arguments::Arguments;
+use super::bounds::{self, MAX_CURSOR_BYTES};
 use super::catalog::{Tool, ToolId};
 use super::client::{Client, ToolResult};
 use crate::http::public_url::form_encode;
 use logbus_http_client::path_segment;
 use logbus_model::SortRows as _;
+use logbus_ops::times::rfc3339;
 
 const DEFAULT_ROWS: u64 = 50;
 const DEFAULT_RECORDS: u64 = 10;
+/// The number of rows up to which a group's offsets include partitions without lag.
+const MIN_OFFSET_ROWS: usize = 10;
 /// Maximum time to wait for a poll of a cluster that was not being polled.
 const POLL_TIMEOUT: Duration = Duration::from_secs(6);
 /// Time after which a read of records requests no further page.
@@ -36,7 +41,7 @@ pub(super) async fn call(tool: &Tool, arguments: Map<String, Value>, client: &Cl
         ToolId::ExplainGroup => start.await?.explain_group().await,
         ToolId::ListClients => start.await?.list_in("clients", "clients").await,
         ToolId::ListTransactions => start.await?.list_in("transactions", "rows").await,
-        ToolId::ListConnectors => start.await?.list_in("connectors", "rows").await,
+        ToolId::ListConnectors => start.await?.list_connectors().await,
         ToolId::GetSchema => start.await?.get_schema().await,
         ToolId::PreviewChange => start.await?.preview_change().await,
         ToolId::ReadRecords => start.await?.read_records().await,
@@ -51,7 +56,7 @@ async fn list_clusters(client: &Client) -> ToolResult {
     for mut cluster in items(listed["clusters"].take()) {
         let status = cluster["status"].take();
         let mut row = pick(cluster, &["name", "error", "access", "has_connect", "has_registry", "has_mask"]);
-        row["status"] = pick(status, &["level", "polled_at", "is_stale", "is_partial", "missing"]);
+        row["status"] = pick(status, &["level", "polled_at", "is_stale", "is_partial", "missing", "connection_error"]);
         clusters.push(row);
     }
     Ok(json!({"clusters": clusters}))
@@ -107,18 +112,21 @@ impl<'a> Call<'a> {
     /// Notes why the daemon's snapshot is stale or incomplete. Without any poll, an empty list would be misleading.
     fn check_snapshot(&self, status: &Value) -> ToolResult<()> {
         if status["polled_at"].is_null() {
-            let mut reasons = Vec::new();
-            for problem in status["problems"].as_array().into_iter().flatten() {
-                reasons.extend(problem["cause"].as_str());
-                reasons.extend(texts(&problem["effects"]));
-            }
-            reasons.extend(texts(&status["missing"]));
+            let problems = status["problems"].as_array().into_iter().flatten();
+            let causes = problems.filter_map(|problem| problem["cause"].as_str());
+            let reasons = match status["connection_error"].as_str() {
+                Some(error) => vec![error],
+                None => causes.chain(texts(&status["missing"])).collect(),
+            };
             return Err(format!(
                 "the cluster's state is unknown, because no poll has succeeded: {}",
                 reasons.join("; ")
             ));
         }
 
+        if let Some(error) = status["connection_error"].as_str() {
+            self.client.lacks(format!("the cluster cannot be polled: {error}"));
+        }
         if status["is_stale"] == true {
             self.client.lacks(format!("the data is stale: the last poll succeeded at {}", status["polled_at"]));
         }
@@ -159,10 +167,13 @@ impl<'a> Call<'a> {
         let mut report = match self.client.get(&self.rest_path("health")).await {
             Ok(report) => report,
             Err(reason) => {
-                self.check_snapshot(&status)?;
+                // The error of the request has a hint, which that of a poll lacks.
+                self.check_snapshot(&status)
+                    .map_err(|unknown| format!("{unknown}; the checks failed too: {reason}"))?;
                 self.client.lacks(format!("the checks failed, so the findings are those of the last poll: {reason}"));
                 let level = if status["level"] == "fail" { "fail" } else { "unknown" };
-                json!({"level": level, "findings": status["problems"]})
+                let findings = items(status["problems"].clone()).into_iter().map(finding_of);
+                json!({"level": level, "findings": Vec::from_iter(findings)})
             }
         };
 
@@ -199,6 +210,16 @@ impl<'a> Call<'a> {
             self.client.lacks("the list is incomplete or stale, so a row that is absent may still exist");
         }
         view[field] = self.select(view[field].take());
+        Ok(view)
+    }
+
+    /// Leaves out the configs, because a few of them would fill the result.
+    async fn list_connectors(&self) -> ToolResult {
+        let mut view = self.list_in("connectors", "rows").await?;
+        let rows = view["rows"].as_array_mut().into_iter().flatten();
+        for connector in rows.filter_map(|row| row["connector"].as_object_mut()) {
+            connector.shift_remove("config");
+        }
         Ok(view)
     }
 
@@ -250,10 +271,17 @@ impl<'a> Call<'a> {
 
         let explanation_path = self.console_path(&format!("group/explanation?{query}"));
         let members_path = self.console_path(&format!("group/members?{query}"));
-        let (explanation, members) = tokio::join!(
+        let (mut explanation, members) = tokio::join!(
             self.client.get_optional("the explanation", &explanation_path),
             self.client.get_optional("the members", &members_path),
         );
+        if let Some(fields) = explanation.as_object_mut() {
+            fields.shift_remove("next_pieces");
+        }
+
+        let (offsets, without_lag) = lagging_first(items(group["offsets"].take()));
+        group["offsets"] = offsets.into();
+        group["other_partitions_without_lag"] = without_lag.into();
         group["explanation"] = explanation;
         group["membership"] = members;
         Ok(group)
@@ -290,30 +318,48 @@ impl<'a> Call<'a> {
     async fn read_records(&self) -> ToolResult {
         let limit = self.arguments.integer("limit").unwrap_or(DEFAULT_RECORDS) as usize;
         let deadline = Instant::now() + SEARCH_TIMEOUT;
-        let mut page = self.records_page(limit, None).await?;
-        let mut records = items(page["records"].take());
-        let mut warnings = items(page["warnings"].take());
-        let mut scanned = page["scanned"].as_u64().unwrap_or_default();
+        let mut wanted = limit;
+        let mut last_page = json!({"cursor": self.arguments.text("cursor"), "has_more": true});
+        let mut records = Vec::new();
+        let mut warnings = Vec::new();
+        let mut scanned = 0;
 
         // A search returns after a slice of time, with whatever it has found.
-        while page["has_more"] == true && records.len() < limit && Instant::now() < deadline {
-            page = self.records_page(limit - records.len(), page["cursor"].as_str()).await?;
-            records.extend(items(page["records"].take()));
+        while last_page["has_more"] == true && records.len() < wanted {
+            let mut page = self.records_page(wanted - records.len(), last_page["cursor"].as_str()).await?;
+            let found = items(page["records"].take());
+
+            // The cursor of a truncated page would skip records, so a page that is too large is read again.
+            let fitting = bounds::fitting_records(records.iter().chain(&found));
+            if fitting < records.len() + found.len() {
+                wanted = fitting;
+                continue;
+            }
+
+            records.extend(found);
             warnings.extend(items(page["warnings"].take()));
             warnings.dedup();
             scanned += page["scanned"].as_u64().unwrap_or_default();
+            last_page = page;
+            if Instant::now() >= deadline {
+                break;
+            }
         }
 
-        if page["has_more"] == true {
-            let text = format!("{} offsets were not read: set `partition` and `from`", page["remaining"]);
+        let has_more = last_page["has_more"] == true;
+        let cursor = last_page["cursor"].as_str().filter(|cursor| has_more && cursor.len() <= MAX_CURSOR_BYTES);
+        if has_more {
+            let how = if cursor.is_some() { "repeat the call with `cursor`" } else { "set `partition` and `from`" };
+            let text = format!("{} offsets were not read: {how}", last_page["remaining"]);
             if records.len() < limit { self.client.lacks(text) } else { self.client.note(text) }
         }
         self.note_mask();
         Ok(json!({
-            "missing": page["missing"],
+            "missing": last_page["missing"],
             "warnings": warnings,
             "scanned": scanned,
-            "has_more": page["has_more"],
+            "has_more": has_more,
+            "cursor": cursor,
             "records": records,
         }))
     }
@@ -362,6 +408,22 @@ fn texts(list: &Value) -> impl Iterator<Item = &str> {
 fn pick(mut object: Value, names: &[&str]) -> Value {
     let fields = names.iter().filter_map(|name| Some(((*name).to_owned(), object.get_mut(name)?.take())));
     Value::Object(fields.collect())
+}
+
+/// Converts a problem of the console to a finding of the REST API.
+fn finding_of(mut problem: Value) -> Value {
+    problem["since"] = json!(problem["since"].as_i64().map(rfc3339));
+    pick(problem, &["id", "level", "cause", "effects", "next", "fix", "since", "since_or_earlier", "evidence"])
+}
+
+/// Sorts a group's offsets by their lag. Returns the rows to list, and the number of the others, which have no lag.
+fn lagging_first(mut offsets: Vec<Value>) -> (Vec<Value>, usize) {
+    let total = offsets.len();
+    offsets.sort_rows_by_key(|row| (row["lag"] == 0, Reverse(row["lag"].as_u64())));
+
+    offsets.truncate(offsets.partition_point(|row| row["lag"] != 0).max(MIN_OFFSET_ROWS));
+    let others = total - offsets.len();
+    (offsets, others)
 }
 
 /// Moves the unhealthy rows to the front, so that they survive truncation.

@@ -1,16 +1,20 @@
 //! Runs the reassignments that `top` or the admin daemon started.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use serde::Serialize;
 use tokio::sync::oneshot;
 
 use super::throttle::down_broker_lines;
-use crate::{ActionError, Result};
+use crate::{ActionError, Result, list};
 use logbus_client::{ClientConfig, Cluster};
-use logbus_reassignment::{AtEnd, Execution, Plans, host_name, own_plans, user_name};
+use logbus_model::{TimestampMs, plural};
+use logbus_ops::OpsError;
+use logbus_reassignment::{AtEnd, Execution, Job, Outcome, Plans, host_name, own_plans, user_name};
 
 /// The time that giving up the lease may delay the end of the process.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -21,7 +25,39 @@ pub struct ReassignmentWatcher {
     /// The name of the cluster, in an admin daemon.
     cluster_name: Option<String>,
     current: Mutex<Option<Watched>>,
+    last_end: Arc<Mutex<Option<PlanEnd>>>,
     is_stopped: AtomicBool,
+}
+
+/// The way in which a plan has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct PlanEnd {
+    /// The time, in milliseconds since the epoch.
+    pub at: i64,
+    /// A sentence that names the plan.
+    pub text: String,
+    /// Whether the plan has reached its goal.
+    pub is_complete: bool,
+}
+
+impl PlanEnd {
+    fn of(job: &Job, result: Result<Outcome, OpsError>) -> PlanEnd {
+        let (is_complete, how) = match result {
+            Err(error) | Ok(Outcome { failure: Some(error), .. }) => {
+                let ActionError { message, details, .. } = error.into();
+                let details = if details.is_empty() { String::new() } else { format!(" ({})", list(details)) };
+                (false, format!("has stopped: {message}{details}"))
+            }
+            Ok(Outcome { has_new_replicas: true, .. }) => {
+                (false, "has finished, but new replicas have arrived: repeat it".to_owned())
+            }
+            Ok(Outcome { obsolete, .. }) => {
+                let moved = job.moves.len().saturating_sub(obsolete.len());
+                (true, format!("has finished: {} moved", plural(moved, "partition")))
+            }
+        };
+        PlanEnd { at: TimestampMs::now().0, text: format!("the plan to {} {how}", job.title), is_complete }
+    }
 }
 
 struct Watched {
@@ -65,10 +101,10 @@ impl ReassignmentWatcher {
     fn spawn(&self, config: ClientConfig, key: Option<String>, mut execution: Execution) -> std::io::Result<()> {
         let (stop, stopped) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let last_end = Arc::clone(&self.last_end);
         let run = async move {
             let cluster = Cluster::new(config);
             let mut ignore = |_: &_| {};
-            let title = execution.session().job().title.clone();
             let finished = tokio::select! {
                 result = execution.finish(&cluster, AtEnd::Close, &mut ignore) => Some(result),
                 _ = stopped => None,
@@ -78,16 +114,17 @@ impl ReassignmentWatcher {
                 // A plan that has failed stays stopped until a user has seen why.
                 key.iter().for_each(|key| own_plans::forget(key, execution.session().job()));
             }
-            match finished
-                .map(|result| result.and_then(|outcome| outcome.failure.map_or(Ok(outcome.has_new_replicas), Err)))
-            {
-                Some(Ok(false)) => tracing::info!("the plan to {title} has finished"),
-                Some(Ok(true)) => {
-                    tracing::warn!("the plan to {title} has finished, but new replicas have arrived: repeat it")
-                }
-                Some(Err(error)) => tracing::warn!("the plan to {title} has stopped: {error}"),
-                None => drop(tokio::time::timeout(LEAVE_TIMEOUT, execution.leave(&cluster)).await),
+
+            let Some(result) = finished else {
+                return drop(tokio::time::timeout(LEAVE_TIMEOUT, execution.leave(&cluster)).await);
+            };
+            let end = PlanEnd::of(execution.session().job(), result);
+            if end.is_complete {
+                tracing::info!("{}", end.text);
+            } else {
+                tracing::warn!("{}", end.text);
             }
+            *last_end.lock() = Some(end);
         };
         let thread =
             std::thread::Builder::new().name("reassignment".to_owned()).spawn(move || runtime.block_on(run))?;
@@ -113,6 +150,11 @@ impl ReassignmentWatcher {
             _ => {}
         }
         Ok(None)
+    }
+
+    /// Returns the end of the last plan that this process has run.
+    pub fn last_end(&self) -> Option<PlanEnd> {
+        self.last_end.lock().clone()
     }
 
     /// Returns whether a reassignment is running.

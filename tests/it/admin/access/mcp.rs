@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::{Client, HungBroker, ROLES, Setup, basic};
 use crate::security::secured_node::SecuredNode;
 use crate::support::harness::{Broker, logbus, run_with_stdin, wait_until};
+use crate::support::mock_connect::MockConnect;
 
 const VERSION: &str = "2026-07-28";
 
@@ -21,7 +22,7 @@ fn request(id: usize, method: &str, mut params: Value) -> Value {
     json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params})
 }
 
-fn tool_request(id: usize, tool: &str, arguments: &Value) -> Value {
+pub(in crate::admin) fn tool_request(id: usize, tool: &str, arguments: &Value) -> Value {
     request(id, "tools/call", json!({"name": tool, "arguments": arguments}))
 }
 
@@ -167,6 +168,78 @@ access: {{password_file: users.htpasswd, users: {{reader: {{role: admin, topics:
     let local = over_stdio(&bootstrap, &[tool_request(1, "preview_change", &deletion).to_string()]);
     assert!(local[0].to_string().contains("logbus topics delete orders"), "{}", local[0]);
     assert!(run("topics list", "").contains("orders"));
+}
+
+#[test]
+fn a_failure_to_connect_has_the_error_of_the_client() {
+    let node = SecuredNode::start(&[], &[]);
+    let setup = Setup::with(&format!(
+        "clusters:
+  - name: prod
+    bootstrap_servers: 127.0.0.1:{}
+    properties:
+      security.protocol: SASL_PLAINTEXT
+      sasl.mechanism: PLAIN
+      sasl.jaas.config: PlainLoginModule required username=admin password=wrong;
+mcp: true\n{ROLES}",
+        node.sasl
+    ));
+    let user = setup.client(&basic("viewer"));
+    assert!(wait_until(|| user.get("/api/clusters/prod/status").json()["connection_error"].is_string()));
+
+    for tool in ["list_clusters", "list_topics", "health"] {
+        let (Ok(text) | Err(text)) = call(&user, tool, &json!({}));
+        assert!(text.contains("Invalid username or password") && !text.contains("last known"), "{tool}: {text}");
+    }
+}
+
+#[test]
+fn results_keep_the_rows_that_matter_and_records_continue_at_their_cursor() {
+    let broker = Broker::start();
+    let connect = MockConnect::start();
+    let bootstrap = broker.bootstrap();
+    let run = |words: &str, input: &str| {
+        let result = run_with_stdin(logbus(words.split(' ')).args(["-b", &bootstrap]), input);
+        assert_eq!(result.code, 0, "{words}: {}", result.err);
+    };
+    connect.add_sink("archive", &[("topics", "orders")]);
+    run("topics create orders --partitions 30", "");
+    run("groups reset-offsets billing --topic orders --to-earliest --create --execute", "");
+    run("produce orders --partition 27", &format!("{}\n", "x".repeat(600)).repeat(100));
+
+    let setup = Setup::with(&format!(
+        "clusters: [{{name: prod, bootstrap_servers: '{bootstrap}', connect_url: '{}'}}]
+mcp_records: true
+access: {{password_file: users.htpasswd, users: {{reader: {{role: viewer, read_records: true}}}}}}",
+        connect.url()
+    ));
+    let user = setup.client(&basic("reader"));
+    let result = |tool: &str, arguments: &Value| -> Value {
+        call(&user, tool, arguments).map_or(Value::Null, |text| serde_json::from_str(&text).unwrap())
+    };
+
+    let mut group = Value::Null;
+    assert!(wait_until(|| {
+        group = result("explain_group", &json!({"group": "billing"}));
+        group["offsets"][0]["lag"] == 100
+    }));
+    assert_eq!((&group["offsets"][0]["partition"], &group["other_partitions_without_lag"]), (&json!(27), &json!(20)));
+
+    let connector = || result("list_connectors", &json!({}))["rows"][0]["connector"].clone();
+    assert!(wait_until(|| connector()["name"] == "archive"));
+    assert!(connector().get("config").is_none(), "{}", connector());
+
+    let mut arguments = json!({"topic": "orders", "from": "earliest", "limit": 100});
+    let mut offsets = Vec::new();
+    loop {
+        let page = result("read_records", &arguments);
+        offsets.extend(page["records"].as_array().unwrap().iter().map(|record| record["offset"].as_i64().unwrap()));
+        if page["cursor"].is_null() {
+            break;
+        }
+        arguments["cursor"] = page["cursor"].clone();
+    }
+    assert_eq!(offsets, Vec::from_iter(0..100));
 }
 
 /// Adds a token to a file, and returns it.

@@ -119,6 +119,8 @@ fn fill(route: &str, cluster: &str, [topic, group, subject, connector]: [&str; 4
 
 /// Returns the bodies to send to a route, which a caller with enough grants could run.
 fn bodies(method: &str, route: &str, [topic, group, subject, connector]: [&str; 4]) -> Vec<Value> {
+    let fix = |fix: Value| json!({"type": "fix", "fix": fix});
+
     match route.rsplit('/').next().unwrap() {
         _ if method == "GET" => vec![Value::Null],
         "query" => ["topics()", "partitions()", "groups()", "configs()", "brokers()", topic]
@@ -146,6 +148,13 @@ fn bodies(method: &str, route: &str, [topic, group, subject, connector]: [&str; 
             json!({"type": "declare_group", "group": group, "role": "job"}),
             json!({"type": "declare_group", "group": "*", "role": "ignored"}),
             json!({"type": "drain_broker", "broker": 1}),
+            fix(json!({"type": "skip_record", "group": group, "topic": topic, "partition": 0, "offset": 0})),
+            fix(json!({"type": "elect_unclean", "partitions": [[topic, 0]]})),
+            fix(json!({"type": "abort_transaction", "transactional_id": "payments"})),
+            fix(json!({"type": "abort_hanging_transaction", "topic": topic, "partition": 0, "start_offset": 0})),
+            fix(json!({"type": "clear_throttles", "topics": [topic]})),
+            fix(json!({"type": "set_throttle", "rate": 1})),
+            fix(json!({"type": "resume_plan"})),
             json!({"type": "cancel_reassignments"}),
             json!({"type": "clear_throttles"}),
             json!({"type": "alter_quota", "user": "ann", "set": {"producer_byte_rate": 1}}),

@@ -50,6 +50,37 @@ fn drains_a_broker_moves_the_replicas_back_and_elects_the_preferred_leader() {
     assert!(wait_until(|| cluster.leader("orders", 0) == 3 && console.preview(&elect)["token"].is_null()));
 }
 
+/// Waits until the page and the events say how the last plan has ended.
+#[track_caller]
+fn assert_ends(console: &Console, is_complete: bool, text: &str) {
+    let end = || console.get("reassignments")["last_end"].take();
+    assert!(wait_until(|| end()["text"].as_str().is_some_and(|end| end.starts_with(text))), "{}", end());
+    assert_eq!(end()["is_complete"], is_complete);
+    assert!(wait_until(|| console.get("events").to_string().contains(text)), "{}", console.get("events"));
+}
+
+#[test]
+fn a_drain_cordons_its_broker_and_reports_its_end() {
+    let (cluster, console) = start();
+    let preview = console.preview(&json!({"type": "drain_broker", "broker": 3, "cordon": true}));
+    assert_says(&preview, "lines", "Would cordon broker 3");
+
+    let outcome = console.run(&preview);
+    assert_says(&outcome, "lines", "Cordoned broker 3");
+    assert_ends(&console, true, "the plan to drain broker 3 has finished: 1 partition moved");
+
+    let is_placed_on_3 = || {
+        let create = ["topics", "create", "new", "--replication-factor", "3", "--dry-run", "-b", cluster.bootstrap()];
+        run_with_stdin(&mut logbus(create), "").code == 0
+    };
+    assert!(wait_until(|| !is_placed_on_3()));
+
+    console.apply(&outcome["before_undo"]);
+    assert!(wait_until(is_placed_on_3));
+    console.apply(&outcome["undo"]);
+    assert!(wait_until(|| replicas(&cluster) == [3, 1]));
+}
+
 #[test]
 fn cancels_a_drain_and_removes_throttles() {
     let (cluster, console) = start();
@@ -73,6 +104,7 @@ fn cancels_a_drain_and_removes_throttles() {
     }
     assert_says(&console.apply(&cancel), "lines", "Cancelled the reassignment of orders-0");
     assert!(wait_until(|| replicas(&cluster).len() == 2 && replicas(&cluster).contains(&3) && !is_throttled(&cluster)));
+    assert_ends(&console, false, "the plan to drain broker 3 has stopped");
 
     cluster.tool("brokers throttle --rate 1MB");
     let is_complete =

@@ -48,6 +48,7 @@ struct PreviewResponse {
     command: String,
     confirm_with: Option<String>,
     is_destructive: bool,
+    is_blocked: bool,
     token: Option<String>,
 }
 
@@ -93,7 +94,7 @@ async fn preview(tokens: &Tokens, caller: &ClusterContext, request: &Request) ->
     let token = match run {
         Some(plan) => {
             let description = format!("{title}: {}", preview.audit_command.as_ref().unwrap_or(&preview.command));
-            let title = match changed_values(request, preview.table.as_ref()) {
+            let title = match changed_values(request.behind_fix().as_ref().unwrap_or(request), preview.table.as_ref()) {
                 Some(values) => format!("{title} ({values})"),
                 None => title.clone(),
             };
@@ -120,6 +121,7 @@ async fn preview(tokens: &Tokens, caller: &ClusterContext, request: &Request) ->
         command: preview.command,
         confirm_with: preview.confirm_with,
         is_destructive: preview.is_destructive,
+        is_blocked: preview.is_blocked,
         token,
     })
 }

@@ -3,7 +3,9 @@
 use axum::Json;
 use serde_json::{Value, json};
 
+use super::next;
 use crate::clusters::{Caller, ClusterContext};
+use logbus_findings::Fix;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::Level;
 use logbus_watch::findings::part_warnings;
@@ -11,6 +13,7 @@ use logbus_watch::inventory::survey;
 use logbus_watch::on_demand::{self, MoveRow, PlanStatus, TransactionRow};
 use logbus_watch::parts::Part;
 use logbus_watch::rows::Row as _;
+use logbus_watch::samples::BrokerStatus;
 
 /// Polls a part and lists its rows. An empty list proves nothing unless `is_known` is true.
 async fn list(state: &ClusterContext, part: Part, rows: impl FnOnce(&ClusterSnapshot) -> Vec<Value>) -> Json<Value> {
@@ -24,8 +27,11 @@ async fn list(state: &ClusterContext, part: Part, rows: impl FnOnce(&ClusterSnap
 }
 
 pub(super) async fn list_reassignments(Caller(state): Caller) -> Json<Value> {
-    let describe = |MoveRow { progress, rate, left_ms }| {
+    let describe = |snapshot: &ClusterSnapshot, MoveRow { progress, rate, left_ms }| {
+        let brokers = &snapshot.snapshot.brokers;
+        let is_down = |id: &&i32| !brokers.iter().any(|each| each.id == **id && each.standing == BrokerStatus::Serves);
         json!({
+            "waits_for": Vec::from_iter(progress.adding.iter().filter(is_down)),
             "topic": progress.topic,
             "partition": progress.partition,
             "replicas": progress.replicas,
@@ -37,14 +43,16 @@ pub(super) async fn list_reassignments(Caller(state): Caller) -> Json<Value> {
             "left_ms": left_ms,
         })
     };
-    let Json(mut found) =
-        list(&state, Part::Moves, |snapshot| on_demand::moves(snapshot).into_iter().map(describe).collect()).await;
+    let rows = |all: &ClusterSnapshot| on_demand::moves(all).into_iter().map(|row| describe(all, row)).collect();
+    state.data.monitor.watch().await;
+    let Json(mut found) = list(&state, Part::Moves, rows).await;
+
     // A plan names topics and users of the whole cluster.
     let status = if state.grants.is_partial() { PlanStatus::default() } else { state.data.monitor.plans() };
     found["plans"] = json!(status.plans);
     found["missing_plan"] = json!(status.missing);
-    found["resume_command"] =
-        json!(format!("logbus partitions reassign resume{}", state.managed.config.command_options));
+    found["last_end"] = json!(state.last_plan_end());
+    found["resume"] = json!(next::pieces(&state, &Fix::ResumePlan.into()));
     Json(found)
 }
 

@@ -12,7 +12,6 @@ use super::view;
 use crate::clusters::Caller;
 use logbus_model::SortRows as _;
 use logbus_watch::document::Broker;
-use logbus_watch::inventory::survey::connectors_check;
 use logbus_watch::rows::{self, Row as _};
 
 /// Number of rows in each list.
@@ -25,11 +24,11 @@ pub(super) async fn get_overview(Caller(state): Caller) -> Json<Value> {
     let report = state.data.monitor.health.latest();
     let overview = view(&state, |snapshot| {
         let health = report.map(|report| {
-            let mut checks = report.checks.clone().unwrap_or_default();
-            checks.extend(connectors_check(snapshot));
-            checks.sort_rows_by_key(|check| check.level);
-            json!({"at": report.at, "checks": checks, "error": report.checks.as_ref().err()})
+            let error = report.error.as_ref();
+            let checks = if error.is_some() { Vec::new() } else { snapshot.evaluate().checks };
+            json!({"at": report.at, "checks": checks, "error": error})
         });
+
         let mut groups = rows::groups(snapshot);
         let inactive = snapshot.inactive_groups();
         groups.retain(|group| !snapshot.ignores_group(&group.id) && !inactive.contains(&*group.id));

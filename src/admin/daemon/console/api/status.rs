@@ -8,13 +8,14 @@ use axum::extract::{Query, RawQuery, State};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::next::{self, Piece};
 use crate::access::Identity;
 use crate::clusters::{Caller, ClusterContext};
 use crate::history::Subject;
-use crate::{ApiResult, Daemon, Polling};
-use logbus_findings::{Evidence, Finding, FindingId, UnknownKind};
+use crate::{ApiResult, Daemon, Polling, Problem};
+use logbus_findings::{Evidence, Finding, FindingId, Fix, Kind, Next, UnknownKind};
 use logbus_grants::{Grants, Privilege, Resource, Role};
-use logbus_model::{SortRows as _, plural};
+use logbus_model::{SortRows as _, SuggestedCommand, plural};
 use logbus_records::Mask;
 use logbus_settings::Color;
 use logbus_watch::ClusterSnapshot;
@@ -38,7 +39,16 @@ struct ClusterProblem {
     level: Level,
     cause: String,
     effects: Vec<String>,
-    next: String,
+    next: Next,
+    /// The same step for the page, with each fix as a value.
+    next_pieces: Vec<Piece>,
+    /// The first of those fixes.
+    fix: Option<Fix>,
+    since: Option<i64>,
+    /// Whether it may have begun before `since`.
+    since_or_earlier: bool,
+    /// Whether current evidence shows it. Otherwise it is the last known state.
+    is_current: bool,
     /// The group that the problem is about.
     group: Option<String>,
     /// The number of findings that this line represents.
@@ -53,7 +63,7 @@ struct ClusterProblem {
 impl From<Finding> for ClusterProblem {
     fn from(finding: Finding) -> ClusterProblem {
         let is_outage = finding.hides_data();
-        let Finding { id, severity, cause, effects, next, evidence } = finding;
+        let Finding { id, severity, cause, effects, next, evidence, since, is_current, .. } = finding;
         let group = if let logbus_findings::Subject::Group(group) = &id.subject { Some(group.clone()) } else { None };
 
         ClusterProblem {
@@ -62,7 +72,12 @@ impl From<Finding> for ClusterProblem {
             level: health_of(severity).into(),
             cause,
             effects,
+            fix: next.fix().cloned(),
             next,
+            next_pieces: Vec::new(),
+            since: since.map(|since| since.ms),
+            since_or_earlier: since.is_none_or(|since| since.or_earlier),
+            is_current,
             group,
             count: 1,
             evidence,
@@ -75,6 +90,19 @@ impl From<Finding> for ClusterProblem {
 pub(super) struct StatusQuery {
     /// A group whose problems are listed even if many others have more lag.
     group: Option<String>,
+    /// The kind of a problem that the page has seen, and no longer finds.
+    kind: Option<String>,
+    /// Its subject, as JSON.
+    subject: Option<String>,
+}
+
+impl StatusQuery {
+    fn finding(&self) -> ApiResult<Option<FindingId>> {
+        let Some((kind, subject)) = self.kind.as_ref().zip(self.subject.as_ref()) else { return Ok(None) };
+        let kind = Kind::ALL.iter().copied().find(|each| each.name() == kind);
+        let id = kind.zip(serde_json::from_str(subject).ok()).map(|(kind, subject)| FindingId { kind, subject });
+        id.map(Some).ok_or_else(|| Problem::bad_request("`kind` and `subject` do not name a problem"))
+    }
 }
 
 /// The verdict on a cluster.
@@ -88,6 +116,11 @@ pub(super) struct Status {
     missing: Vec<String>,
     /// Whether an error is among those reasons.
     has_errors: bool,
+    /// The client's error, while no broker can be polled.
+    connection_error: Option<String>,
+    /// Whether current evidence shows that the problem in the query does not exist.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    is_cleared: Option<bool>,
     /// The time of the last successful poll of the partitions.
     polled_at: Option<i64>,
     is_stale: bool,
@@ -108,20 +141,21 @@ pub(super) struct Status {
 impl Status {
     fn evaluate(snapshot: &ClusterSnapshot, listed_group: Option<&str>) -> Status {
         let topics = rows::topics(snapshot);
-        let groups = rows::groups(snapshot);
+        let (status, groups) = status::Status::with_group_rows(snapshot, Surveys::Required);
         let totals = rows::totals(snapshot, &topics, &groups);
-        let status::Status { findings, overall } = status::Status::of(snapshot, &groups, Surveys::Required);
 
         // An outage is among the problems, and a partial view has its own field.
-        let outages = Vec::from_iter(findings.iter().filter(|found| found.hides_data()).map(ToString::to_string));
-        let reasons = overall.unknown.iter().filter(|reason| reason.kind != UnknownKind::Hidden);
-        let missing = reasons.map(|reason| reason.text.clone()).filter(|text| !outages.contains(text)).collect();
+        let pending = status.overall.unknown_of(UnknownKind::Pending);
+        let missing = status.errors().chain(pending).map(|reason| reason.text.clone()).collect();
+        let status::Status { findings, overall } = status;
 
         Status {
             level: Level::of(&overall),
             problems: problems(findings, listed_group),
             missing,
             has_errors: overall.unknown_of(UnknownKind::Error).next().is_some(),
+            connection_error: snapshot.seen.failing(Part::Brokers).map(|failing| failing.why.clone()),
+            is_cleared: None,
             polled_at: snapshot.seen.last(Part::Partitions),
             is_stale: !snapshot.is_fresh(Part::Partitions),
             is_partial: snapshot.is_partial_view() || overall.unknown_of(UnknownKind::Hidden).next().is_some(),
@@ -139,7 +173,10 @@ impl Status {
     }
 
     fn of(state: &ClusterContext, listed_group: Option<&str>) -> Status {
-        let status = state.data.monitor.read(|snapshot| Status::evaluate(snapshot, listed_group));
+        let mut status = state.data.monitor.read(|snapshot| Status::evaluate(snapshot, listed_group));
+        for problem in &mut status.problems {
+            problem.next_pieces = next::pieces_about(state, &problem.next, problem.subject.as_ref());
+        }
         Status { is_partial: status.is_partial || state.hides_connectors(), ..status }
     }
 }
@@ -167,7 +204,12 @@ fn problems(mut found: Vec<Finding>, listed_group: Option<&str>) -> Vec<ClusterP
             level: worst.level,
             cause: format!("{} of groups", plural(folded.len(), "more problem")),
             effects: Vec::new(),
-            next: "logbus lag".to_owned(),
+            next: SuggestedCommand::new("lag").into(),
+            next_pieces: Vec::new(),
+            fix: None,
+            since: None,
+            since_or_earlier: true,
+            is_current: true,
             group: None,
             count: folded.len(),
             subject: None,
@@ -183,11 +225,15 @@ pub(super) async fn get_status(
     Caller(state): Caller,
     query: Result<Query<StatusQuery>, QueryRejection>,
 ) -> ApiResult<Json<Status>> {
-    let Query(StatusQuery { group }) = query?;
+    let Query(query) = query?;
+    let finding = query.finding()?;
+
     let monitor = &state.data.monitor;
     state.watch().await;
     monitor.keep_checking();
-    Ok(Json(Status::of(&state, group.as_deref())))
+
+    let is_cleared = finding.map(|id| monitor.read(|snapshot| snapshot.evaluate().clears(&id)));
+    Ok(Json(Status { is_cleared, ..Status::of(&state, query.group.as_deref()) }))
 }
 
 /// Lists the clusters with their verdicts. It never waits for a poll.

@@ -119,16 +119,13 @@ export class Context {
   }
 
   /**
-   * Adds the options that select this cluster to a suggested command. They go before any `--`.
+   * Adds the options that select this cluster to a command of the page. They go before any `--`.
    * @param {string} command
    */
   command(command) {
-    const registry = /^logbus (sql|consume|produce)\b/.test(command) ? this.cluster.registry_options : "";
-    // The `connect` commands take the options of their Connect cluster instead of the brokers.
-    const connect = /^logbus connect \w+(?: --connect-cluster[ =]([\w-]+))?/.exec(command);
-    const base = connect ? this.cluster.connect_options?.[connect[1] ?? ""] : this.cluster.command_options;
-    const [options, end] = [(base ?? "") + (registry ?? ""), command.indexOf(" -- ")];
-    const hasNames = end >= 0 && !command.slice(0, end).includes("'");
-    return hasNames ? command.slice(0, end) + options + command.slice(end) : command + options;
+    const registry = command.startsWith("logbus sql") ? this.cluster.registry_options : "";
+    const options = (this.cluster.command_options ?? "") + (registry ?? "");
+    const end = command.indexOf(" -- ");
+    return end >= 0 ? command.slice(0, end) + options + command.slice(end) : command + options;
   }
 }

@@ -27,18 +27,29 @@ export interface History {
   warning?: string | null;
 }
 
+/** A change that ends a problem. The other fields are its arguments. */
+export type Fix = { type: string; topic?: string; partition?: number; offset?: number } & Record<string, unknown>;
+
+/** A part of a next step: advice, a command, or a fix with the command that previews it. */
+export type Piece = { text: string } | { command: string } | { command: string; fix: Fix; label: string };
+
 export interface Problem {
   id: string | null;
   level: Level;
   cause: string;
   effects: string[];
-  next: string;
+  next_pieces: Piece[];
+  fix: Fix | null;
+  since: number | null;
+  since_or_earlier: boolean;
+  /** False if it is only the last known state. */
+  is_current: boolean;
   group: string | null;
   count: number;
   /** Null if the line sums up several findings. */
   subject: "cluster" | ProblemSubject | null;
   /** Its fields depend on the kind of problem. These are the ones that the console interprets. */
-  evidence: { topic?: string; partition?: number; reason?: string | null; impact?: Record<string, number> } | null;
+  evidence: { topic?: string; topics?: string[]; groups?: string[]; impact?: Record<string, number> } | null;
   is_outage: boolean;
 }
 
@@ -66,6 +77,8 @@ export interface Status {
   topics: number;
   groups: number;
   has_errors: boolean;
+  /** Present if the request names a problem. */
+  is_cleared?: boolean;
   groups_not_known: number;
   groups_ignored: number;
   groups_inactive: number;
@@ -268,7 +281,7 @@ export interface Explanation {
   stuck_note: string | null;
   rebalances: string[][];
   missing: string[];
-  next: string | null;
+  next_pieces: Piece[] | null;
   command: string;
 }
 
@@ -435,7 +448,8 @@ export interface PlanProgress {
 export interface Reassignments extends Polled<Reassignment> {
   plans: PlanProgress[];
   missing_plan: string | null;
-  resume_command: string;
+  last_end: { at: number; text: string; is_complete: boolean } | null;
+  resume: Piece[];
 }
 
 export interface Reassignment {
@@ -444,6 +458,8 @@ export interface Reassignment {
   replicas: number[];
   adding: number[];
   removing: number[];
+  /** The new replicas on brokers that are down. */
+  waits_for: number[];
   done_bytes: number;
   total_bytes: number;
   bytes_per_second: number | null;
@@ -620,6 +636,7 @@ export interface Preview {
   command: string;
   confirm_with: string | null;
   is_destructive: boolean;
+  is_blocked: boolean;
   token: string | null;
 }
 
@@ -627,6 +644,7 @@ export interface Outcome {
   lines: string[];
   has_errors?: boolean;
   undo: Action | null;
+  before_undo?: Action;
 }
 
 export interface QueryColumn {

@@ -12,7 +12,7 @@ import { timeHelp, timePicker } from "./time-input.js";
 
 /** @import { ApiError } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
-/** @import { Action, Child, Outcome, Preview } from "../lib/types" */
+/** @import { Action, Child, Fix, Outcome, Preview } from "../lib/types" */
 
 /**
  * @typedef {object} Field
@@ -40,11 +40,18 @@ import { timeHelp, timePicker } from "./time-input.js";
  * @property {(values: Record<string, string>) => Action} toAction Throws an error if the input is invalid.
  */
 
+/** The shortest pause before a blocked action is previewed again. */
+const RECHECK_MS = 2_000;
+
 class ActionDialog {
   element = /** @type {HTMLDialogElement} */ (h("dialog.dialog", { "aria-labelledby": "dialog-title" }));
   /** The link to go to once the dialog closes, if the action removed what the page shows. */
   leaveTo = "";
   isRunning = false;
+  /** Counts what the dialog has shown, so that a late response does not replace a newer step. */
+  turn = 0;
+  /** @type {Action | null} The rest of an undo that has two steps. */
+  remainingUndo = null;
 
   /**
    * @param {Context} context
@@ -72,6 +79,7 @@ class ActionDialog {
    * @param {{title: string, body: Child, buttons?: Child, submit?: (values: Record<string, string>) => void}} content
    */
   show(step, { title, body, buttons, submit = () => {} }) {
+    this.turn++;
     const close = {
       type: "button",
       "aria-label": "Close",
@@ -144,11 +152,51 @@ class ActionDialog {
   async preview(action, title, back) {
     this.show("loading", { title, body: skeleton(), buttons: this.cancelButton() });
     try {
-      this.confirm(await request(this.context.url("actions/preview"), { body: action }), back);
+      const preview = await this.fetchPreview(action);
+      this.confirm(preview, back);
+      if (preview.is_blocked) this.recheck(action, back);
     } catch (error) {
       const { message } = /** @type {ApiError} */ (error);
       if (back) back(message);
       else this.fail(title, message);
+    }
+  }
+
+  /**
+   * @param {Action} action
+   * @returns {Promise<Preview>}
+   */
+  fetchPreview(action) {
+    return request(this.context.url("actions/preview"), { body: action });
+  }
+
+  /**
+   * Previews a blocked action again until it can run, for as long as its preview is open.
+   * @param {Action} action
+   * @param {() => void} [back]
+   */
+  async recheck(action, back) {
+    let shown = this.turn;
+    let pause = RECHECK_MS;
+    const isOpen = () => this.element.isConnected && this.turn === shown;
+
+    while (isOpen()) {
+      await new Promise((resolve) => setTimeout(resolve, pause));
+      if (!isOpen() || document.hidden) continue;
+
+      const started = Date.now();
+      const result = await this.fetchPreview(action).catch((/** @type {ApiError} */ error) => error);
+      pause = Math.max(RECHECK_MS, 4 * (Date.now() - started));
+      if (!isOpen()) return;
+
+      if (result instanceof Error) {
+        // The daemon or the cluster may be unreachable for a moment.
+        if (result.status === 0 || result.status >= 500) continue;
+        return this.fail(this.element.querySelector("h2")?.textContent ?? "", result.message);
+      }
+      this.confirm(result, back);
+      if (!result.is_blocked) return;
+      shown = this.turn;
     }
   }
 
@@ -163,10 +211,11 @@ class ActionDialog {
       autocomplete: "off",
       oninput: onValue((text) => this.confirm(preview, back, text)),
     };
-    const isReady = expected === null || typed === expected;
+    const isReady = token !== null && (expected === null || typed === expected);
     const body = [
       preview.lines.map((line) => h("p", null, line)),
       preview.warnings.map((line) => notice("warn", line)),
+      preview.is_blocked && h("p.muted", null, "This preview checks again by itself, so you can leave it open."),
       preview.brokers && impactTable(preview.brokers),
       preview.table && effects(preview.table),
       h("div.field", null, h("span.field-label", null, "Equivalent command"), command(preview.command)),
@@ -184,8 +233,13 @@ class ActionDialog {
       { class: preview.is_destructive ? "danger-filled" : "primary", disabled: !isReady },
       "Confirm",
     );
-    const buttons = [back && button("Back", () => back()), this.cancelButton(token ? "Cancel" : "Close"), token && run];
-    this.show("preview", { title, body, buttons, submit: () => token && isReady && this.run(preview, typed) });
+    // A blocked preview has the disabled button, which must not appear later in the place of Close.
+    const buttons = [
+      back && button("Back", () => back()),
+      this.cancelButton(token ? "Cancel" : "Close"),
+      (token || preview.is_blocked) && run,
+    ];
+    this.show("preview", { title, body, buttons, submit: () => isReady && this.run(preview, typed) });
   }
 
   /**
@@ -200,6 +254,7 @@ class ActionDialog {
       const {
         lines,
         undo,
+        before_undo: beforeUndo,
         has_errors: hasErrors,
       } = await request(this.context.url("actions/run"), {
         body: { token, confirmation: typed || null },
@@ -211,8 +266,11 @@ class ActionDialog {
         hasErrors && h("p", null, h("strong", null, "The action did not fully succeed.")),
         details.map((line) => h("p", null, line)),
       ];
+      const remaining = this.remainingUndo;
+      this.remainingUndo = beforeUndo ? undo : null;
+      const next = remaining ?? beforeUndo ?? undo;
       const buttons = [
-        undo && button("Undo…", () => this.preview(undo, "Undo")),
+        next && button(remaining ? "Continue the undo…" : "Undo…", () => this.preview(next, "Undo")),
         button("Done", () => this.close(), "primary"),
       ];
       this.show("result", { title, body, buttons });
@@ -323,6 +381,9 @@ const CLUSTER_ACTIONS = [
   "clear_throttles",
 ];
 
+/** The fixes that name a topic, but need a role on the whole cluster. */
+const CLUSTER_FIXES = ["move_partitions", "set_replication_factor", "abort_hanging_transaction"];
+
 /**
  * Returns whether the user's grants may allow an action.
  * @param {Context} context
@@ -331,6 +392,12 @@ const CLUSTER_ACTIONS = [
 function isOffered(context, what) {
   const type = "type" in what ? what.type : (what.actionType ?? "");
   if (["produce", "resend_record"].includes(type)) return context.access.can_produce && !context.cluster.is_read_only;
+  if ("fix" in what) {
+    const fix = /** @type {Fix} */ (what.fix);
+    const isScoped = ("topic" in fix || "group" in fix) && !CLUSTER_FIXES.includes(fix.type);
+    return isScoped ? context.canChange : context.canChangeCluster;
+  }
+
   const isOnCluster = CLUSTER_ACTIONS.includes(type) || (type === "elect_leaders" && !("topic" in what));
   return isOnCluster ? context.canChangeCluster : context.canChange;
 }

@@ -540,8 +540,8 @@ export function drain(broker) {
   return {
     actionType: "drain_broker",
     title: `Drain broker ${broker}`,
-    fields: [THROTTLE],
-    toAction: (values) => ({ type: "drain_broker", broker, throttle: values.throttle }),
+    fields: [THROTTLE, { name: "cordon", label: "Keep new partitions off the broker", type: "checkbox", value: "on" }],
+    toAction: (values) => ({ type: "drain_broker", broker, throttle: values.throttle, cordon: Boolean(values.cordon) }),
   };
 }
 

@@ -92,9 +92,15 @@ function toast(text) {
 
 /** @param {string} text */
 export function command(text) {
-  // A line must not break at the hyphen in an option or a name.
-  const parts = text.split(/(\s+)/).map((part) => (part.includes("-") ? h("span", null, part) : part));
-  return h("div.command", null, h("code", null, parts), copyButton(text, "Copy the command"));
+  return h("div.command", null, h("code", null, unbroken(text)), copyButton(text, "Copy the command"));
+}
+
+/**
+ * Keeps a line from breaking at the hyphen in an option or a name of a command.
+ * @param {string} text
+ */
+export function unbroken(text) {
+  return text.split(/(\s+)/).map((part) => (part.includes("-") ? h("span", null, part) : part));
 }
 
 /**

@@ -28,11 +28,27 @@ export function splitId(id) {
 
 /**
  * Returns the resources that a problem is about.
- * @param {Problem} problem
+ * @param {Pick<Problem, "subject">} problem
  */
 export function subjectOf({ subject }) {
   const named = subject === null || subject === "cluster" ? {} : subject;
   return { ...named, topic: named.topic ?? named.partition?.[0] };
+}
+
+/**
+ * Returns the topics and the groups that a problem names, such as those behind an open transaction.
+ * @param {Problem} problem
+ */
+export function namesOf(problem) {
+  const { topic, group } = subjectOf(problem);
+  const distinct = (/** @type {(string | undefined)[]} */ names) =>
+    [...new Set(names)].filter((name) => name !== undefined);
+
+  const { evidence, fix } = problem;
+  return {
+    topics: distinct([topic, evidence?.topic, fix?.topic, ...(evidence?.topics ?? [])]),
+    groups: distinct([group, ...(evidence?.groups ?? [])]),
+  };
 }
 
 /**
@@ -87,9 +103,12 @@ function concernsPage(context, problem) {
   // The lists of groups, topics and connectors have no banner: they belong to many teams, and each row shows its state.
   switch (section) {
     case "groups":
-      return item !== undefined && subject.group === item;
+      return item !== undefined && namesOf(problem).groups.includes(item);
     case "topics":
-      return item !== undefined && (subject.topic === item || affectsTopic(context, problem, item));
+      return (
+        item !== undefined &&
+        (subject.topic === item || problem.evidence?.topics?.includes(item) || affectsTopic(context, problem, item))
+      );
     case "connectors": {
       const within = context.query.get("connect");
       return item !== undefined && subject.connector === (within ? `${within}/${item}` : item);

@@ -1,14 +1,14 @@
 // The verdict on a cluster, in full on the overview, and as a banner on the pages that a problem concerns.
 
 import { h } from "../lib/dom.js";
-import { capitalized, clock, plural } from "../lib/format.js";
+import { capitalized, clock, plural, time } from "../lib/format.js";
 import { icon } from "./icons.js";
-import { command } from "./parts.js";
+import { command, muted, unbroken } from "./parts.js";
 import { problemLink, problemsOfPage } from "./problems.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
-/** @import { Level, Problem, Status } from "../lib/types" */
+/** @import { Level, Piece, Problem, Status } from "../lib/types" */
 
 const MAX_PROBLEMS = 4;
 const MAX_PAGE_PROBLEMS = 2;
@@ -80,12 +80,27 @@ export function pageBanner(context, source) {
 }
 
 /**
- * Renders the next step of a problem: a command to copy, or a sentence of advice.
- * @param {Context} context
- * @param {string} next
+ * Renders the next step of a problem: a command to copy, or a sentence of advice that may have commands.
+ * @param {Piece[]} pieces
  */
-export function nextStep(context, next) {
-  return next.startsWith("logbus ") ? command(context.command(next)) : h("div.advice", null, capitalized(next));
+export function nextStep(pieces) {
+  const [first] = pieces;
+  if (pieces.length === 1 && first && "command" in first) return command(first.command);
+
+  const parts = pieces.map((piece, index) => {
+    if ("command" in piece) return h("code", null, unbroken(piece.command));
+    return index === 0 ? capitalized(piece.text) : piece.text;
+  });
+  return h("div.advice", null, parts);
+}
+
+/**
+ * Says when a problem began, and whether current evidence still shows it.
+ * @param {Problem} problem
+ */
+export function duringText({ since, since_or_earlier: orEarlier, is_current: isCurrent }) {
+  const start = since !== null && `Since ${time(since)}${orEarlier ? " or earlier" : ""}`;
+  return [start, !isCurrent && "Last known state"].filter(Boolean).join(". ");
 }
 
 /**
@@ -98,8 +113,8 @@ export function fullVerdict(context, source) {
   const row = (/** @type {Problem} */ problem) => {
     const [, subject, details] = /^(.*?)(: .*)?$/s.exec(sentence(problem)) ?? [];
     const title = h("a", { href: problemLink(context, problem) }, subject);
-    const line = h("p", null, h("strong", null, title), details);
-    return h("div.problem", { class: problem.level }, icon(problem.level), line, nextStep(context, problem.next));
+    const line = h("p", null, h("strong", null, title), details, h("br"), muted(duringText(problem)));
+    return h("div.problem", { class: problem.level }, icon(problem.level), line, nextStep(problem.next_pieces));
   };
   const plain = (/** @type {Level} */ kind, /** @type {import("../lib/types").Child} */ content) =>
     h("div.problem", { class: kind }, icon(kind), h("p", null, content));

@@ -122,15 +122,15 @@ function openAlerts(context, { alerts, now, receivers: known, left_out: leftOut 
   // Some alerts, such as that for an unreachable Connect cluster, are not among the cluster's problems.
   /** @type {Problem[]} */
   const problems = context.get("status").data?.problems ?? [];
-  const hasDiagnosis = (/** @type {Alert} */ { id }) => problems.some((problem) => problem.id === id);
+  const problemOf = (/** @type {Alert} */ { id }) => problems.find((problem) => problem.id === id);
   const diagnosisLink = (/** @type {Alert} */ alert) =>
     h("a.diagnosis-link", { href: problemLink(context, alert) }, "Details");
   const describe = (/** @type {Alert} */ alert) =>
     h(
       "div.alert-text",
       null,
-      h("span", null, sentence(alert), " ", hasDiagnosis(alert) && diagnosisLink(alert)),
-      nextStep(context, alert.next),
+      h("span", null, sentence(alert), " ", problemOf(alert) && diagnosisLink(alert)),
+      nextStep(problemOf(alert)?.next_pieces ?? [{ text: alert.next }]),
     );
   return card("Open alerts", [
     h("div.slot", null, leftOut > 0 && notice("warn", `The limit of alerts leaves out ${plural(leftOut, "finding")}.`)),

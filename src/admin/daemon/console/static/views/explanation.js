@@ -4,6 +4,7 @@ import { h } from "../lib/dom.js";
 import { bytes, capitalized, clock, timeCell } from "../lib/format.js";
 import { button, card, command, muted, notice, when } from "../ui/parts.js";
 import { plainTable } from "../ui/table.js";
+import { nextStep } from "../ui/verdict.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
@@ -82,8 +83,8 @@ export function explanationCard(context, { id, level }) {
   }
   /** @type {Resource<Explanation>} */
   const source = context.get("group/explanation", { id }, REFRESH_MS);
-  const labelled = (/** @type {string} */ label, /** @type {string} */ line) =>
-    h("div.field", null, h("span.field-label", null, label), command(line));
+  const labelled = (/** @type {string} */ label, /** @type {Child} */ content) =>
+    h("div.field", null, h("span.field-label", null, label), content);
   const body = (/** @type {Explanation} */ explanation) => [
     h(
       "div.slot",
@@ -99,11 +100,8 @@ export function explanationCard(context, { id, level }) {
       h(
         "div.commands",
         null,
-        explanation.next &&
-          (explanation.next.startsWith("logbus ")
-            ? labelled("Next", explanation.next)
-            : h("div.field", null, h("span.field-label", null, "Next"), h("div.advice", null, explanation.next))),
-        labelled("Equivalent command", explanation.command),
+        explanation.next_pieces && labelled("Next", nextStep(explanation.next_pieces)),
+        labelled("Equivalent command", command(explanation.command)),
       ),
     ),
     explanation.rebalances.length > 0 && rebalances(explanation.rebalances),

@@ -1,17 +1,18 @@
 // Reassignments in progress.
 
 import { h } from "../lib/dom.js";
-import { byteRate, bytes, duration, exact, percent } from "../lib/format.js";
+import { byteRate, bytes, capitalized, duration, exact, percent, plural, time } from "../lib/format.js";
 import { actionButton } from "../ui/dialog.js";
 import { reassign } from "../ui/forms.js";
-import { command, empty, meter, name, notice, pageHeader, stats } from "../ui/parts.js";
+import { empty, meter, name, notice, pageHeader, stats } from "../ui/parts.js";
 import { whenPolled } from "../ui/polled.js";
 import { numbers, table } from "../ui/table.js";
+import { nextStep } from "../ui/verdict.js";
 import { replicaChips } from "./partitions.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
-/** @import { PlanProgress, Reassignment, Reassignments } from "../lib/types" */
+/** @import { Piece, PlanProgress, Reassignment, Reassignments } from "../lib/types" */
 
 /** @param {Reassignment[]} rows */
 function totals(rows) {
@@ -63,23 +64,42 @@ function planProgress(plan) {
 }
 
 /**
+ * @param {Context} context
  * @param {PlanProgress} plan
- * @param {string} resume The command that resumes it.
+ * @param {Piece[]} resume
  */
-function planOwner(plan, resume) {
+function planOwner(context, plan, resume) {
   if (plan.is_stopped) {
     const text = `The plan to ${plan.title}, which ${plan.started_by} started, has stopped. To resume it:`;
-    return notice("warn", [text, command(resume)]);
+    const preview = actionButton(context, "Resume the plan…", { type: "fix", fix: { type: "resume_plan" } });
+    return notice("warn", [text, nextStep(resume), preview]);
   }
   const who = plan.runner ? `is run by ${plan.runner}` : `was started by ${plan.started_by}`;
   return h("p", null, `The plan to ${plan.title} ${who}.`);
+}
+
+/** @param {NonNullable<Reassignments["last_end"]>} end */
+function planEnd({ at, text, is_complete: isComplete }) {
+  return notice(isComplete ? "ok" : "warn", `${capitalized(text)}. That was at ${time(at)}.`);
+}
+
+/**
+ * Names the brokers that are down, and that moves copy to.
+ * @param {Reassignment[]} rows
+ */
+function deadTargets(rows) {
+  const brokers = new Set(rows.flatMap((row) => row.waits_for));
+  return [...brokers].map((broker) => {
+    const moves = plural(rows.filter((row) => row.waits_for.includes(broker)).length, "move");
+    return notice("warn", `Broker ${broker} is down, so ${moves} to it cannot finish. Start it, or cancel them.`);
+  });
 }
 
 /** @param {Context} context */
 export function reassignmentsView(context) {
   /** @type {Resource<Reassignments>} */
   const source = context.get("reassignments");
-  const { rows = [], plans = [], missing_plan: missingPlan = null, resume_command: resume = "" } = source.data ?? {};
+  const { rows = [], plans = [], missing_plan: missingPlan = null, last_end: lastEnd, resume = [] } = source.data ?? {};
   const hasPlan = plans.length > 0 || missingPlan !== null;
   const done = (/** @type {Reassignment} */ row) =>
     row.total_bytes ? Math.min(row.done_bytes / row.total_bytes, 1) : null;
@@ -133,8 +153,10 @@ export function reassignmentsView(context) {
     h(
       "div.slot",
       null,
-      plans.map((plan) => planOwner(plan, resume)),
+      plans.map((plan) => planOwner(context, plan, resume)),
     ),
+    h("div.slot", null, deadTargets(rows)),
+    h("div.slot", null, lastEnd && plans.every((plan) => plan.is_stopped) && planEnd(lastEnd)),
     h("div.slot", null, plans.length > 0 ? plans.map(planProgress) : rows.length > 0 && totals(rows)),
     h("div.card", null, whenPolled(source, list)),
   ];
