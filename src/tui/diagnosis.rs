@@ -4,12 +4,17 @@ use serde_json::Value;
 
 use super::model::Model;
 use super::problems;
-use logbus_findings::{Finding, Severity};
+use logbus_findings::{Finding, Severity, Since};
 use logbus_watch::details::{DetailsRequest, DetailsResponse};
 use logbus_watch::format;
 
 /// Maximum number of characters that are shown of a record. `m` shows all of it.
 const MAX_RECORD_CHARS: usize = 200;
+
+/// How long a problem with an unknown start must have been seen before that time says anything about it.
+const MIN_OBSERVED_MS: u64 = 10_000;
+
+const DAY_MS: i64 = 86_400_000;
 
 /// The role of a paragraph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +23,7 @@ pub(super) enum Role {
     Effect,
     Record,
     Next,
+    Since,
     Evidence,
 }
 
@@ -29,6 +35,7 @@ impl Role {
             Role::Effect => "Effects",
             Role::Record => "Record",
             Role::Next => "Next",
+            Role::Since => "Since",
             Role::Evidence => "Evidence",
         }
     }
@@ -46,7 +53,8 @@ pub(super) fn paragraphs(model: &Model, problem: &Finding) -> Vec<Paragraph> {
     let mut all = vec![paragraph(Role::Cause(problem.severity), vec![problem.cause.clone()])];
 
     all.extend(blocking_record(model, problem).map(|text| paragraph(Role::Record, vec![text])));
-    all.push(paragraph(Role::Next, vec![problem.next.clone()]));
+    all.push(paragraph(Role::Next, vec![problem.next.to_string()]));
+    all.extend(since(model, problem).map(|text| paragraph(Role::Since, vec![text])));
     if !problem.effects.is_empty() {
         all.push(paragraph(Role::Effect, with_commas(problem.effects.clone())));
     }
@@ -55,6 +63,32 @@ pub(super) fn paragraphs(model: &Model, problem: &Finding) -> Vec<Paragraph> {
     add_facts("", &serde_json::to_value(&problem.evidence).unwrap_or_default(), &mut facts);
     all.push(paragraph(Role::Evidence, with_commas(facts)));
     all
+}
+
+/// Describes the start of a problem, and whether it is only the last known state.
+fn since(model: &Model, problem: &Finding) -> Option<String> {
+    let since = problem.since?;
+    let start = if model.cluster.now - since.ms < DAY_MS { format::clock(since.ms) } else { format::time(since.ms) };
+
+    let earlier = if since.or_earlier { " or earlier" } else { "" };
+    let state = if problem.is_current { "" } else { "; this is the last known state, which cannot be checked now" };
+    Some(format!("{start}{earlier}{state}"))
+}
+
+/// Returns the short form of the same, which follows the cause in a list.
+pub(super) fn age(model: &Model, problem: &Finding) -> Option<String> {
+    let duration = |since: Since| {
+        let ms = u64::try_from(model.cluster.now - since.ms).ok()?;
+        match since.or_earlier {
+            true if ms < MIN_OBSERVED_MS => None,
+            true => Some(format!("for ≥{}", format::duration_ms(ms))),
+            false => Some(format!("for {}", format::duration_ms(ms.max(1_000)))),
+        }
+    };
+
+    let state = (!problem.is_current).then(|| "last known state".to_owned());
+    let parts = Vec::from_iter(problem.since.and_then(duration).into_iter().chain(state));
+    (!parts.is_empty()).then(|| format!("({})", parts.join(", ")))
 }
 
 /// Ends each piece but the last with a comma.

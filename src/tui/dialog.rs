@@ -210,10 +210,8 @@ pub(super) fn outcome_event(operation: &Operation, at: i64, result: &OperationRe
     Incident { at, text: format!("from top: {text}"), bad: result.is_err() }
 }
 
-/// Reports the outcome of an operation as an event, in the footer, and in the dialog if it is still open.
+/// Reports the outcome of an operation in the footer, and in the dialog if it is still open.
 pub(super) fn show_outcome(model: &mut Model, operation: Operation, at: i64, result: OperationResult<Vec<String>>) {
-    model.cluster.note(outcome_event(&operation, at, &result));
-
     let has_failed = result.is_err();
     let (Ok(lines) | Err(lines)) = result;
     let text = lines.first().cloned().unwrap_or_else(|| operation.text());
@@ -284,14 +282,15 @@ mod tests {
     }
 
     #[test]
-    fn outcome_is_an_event_even_if_the_dialog_was_closed() {
+    fn outcome_is_reported_even_if_the_dialog_was_closed() {
         let operation = Operation::DeleteGroup("billing".into());
         let refused = vec!["cannot delete group billing: it has members".to_owned(), "hint: stop them".to_owned()];
         for dialog in [None, Some(Dialog::Running(operation.clone()))] {
             let waits = dialog.is_some();
             let model = Model { dialog, ..Model::default() };
             let model = update(model, Event::Executed(operation.clone(), 7, Err(refused.clone())));
-            let incident = model.cluster.incidents.back().unwrap();
+            assert!(model.notice.is_some_and(|notice| notice.is_bad));
+            let incident = outcome_event(&operation, 7, &Err(refused.clone()));
             assert_eq!((incident.at, incident.bad), (7, true));
             assert_eq!(incident.text, "from top: cannot delete group billing: it has members");
             assert_eq!(matches!(&model.dialog, Some(Dialog::Outcome { lines, .. }) if *lines == refused), waits);

@@ -11,7 +11,7 @@ use super::model::{Model, Open, Screen};
 use super::operator::Operator;
 use super::update::Key;
 use super::{problems, rows};
-use logbus_findings::is_command;
+use logbus_findings::{Finding, Piece};
 use logbus_model::{SuggestedCommand, base64_encode, visible_line};
 use logbus_watch::format;
 
@@ -78,11 +78,13 @@ fn suggested_command(model: &Model) -> Option<String> {
         (Some(Open::Group(id)), _) => command("explain group", id.clone()),
         (None, Screen::Groups) => command("explain group", rows::selected_key(model)?),
         (None, Screen::Brokers) => command("brokers describe", rows::selected_key(model)?),
-        _ if problems::current_subject(model).is_some() => {
-            problems::current(model).map(|problem| problem.next.clone()).filter(|next| is_command(next))
-        }
-        _ => model.cluster.problems().iter().map(|problem| &problem.next).find(|next| is_command(next)).cloned(),
+        _ if problems::current_subject(model).is_some() => first_command(problems::current(model)?),
+        _ => model.cluster.problems().iter().find_map(first_command),
     }
+}
+
+fn first_command(problem: &Finding) -> Option<String> {
+    problem.next.pieces().iter().find_map(Piece::command).map(String::from)
 }
 
 impl Export {

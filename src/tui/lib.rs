@@ -1,9 +1,9 @@
 //! `logbus top`: a live view of the cluster in the terminal.
 //!
 //! The crate follows the Elm architecture. [`Model`] holds the cluster state and the UI state. [`update`] is pure and
-//! is the only writer of the model. `view` renders the model. `live` owns the clock and the pollers, and
-//! `play` replaces them with a recording. Any other I/O is an [`Effect`] in the model, which `tasks` executes and
-//! completes with an event.
+//! is the only writer of the UI state. `view` renders the model. `live` owns the clock and the pollers, whose results
+//! `updater` applies on another thread. `play` replaces them with a recording. Any other I/O is an [`Effect`] in the
+//! model, which `tasks` executes and completes with an event.
 //!
 //! The cluster state and its wording come from `logbus_watch`. This crate must contain no rules about the cluster and
 //! no widget state.
@@ -39,6 +39,7 @@ mod terminal;
 mod text;
 mod trends;
 mod update;
+mod updater;
 mod view;
 
 pub use model::Screen;

@@ -1,6 +1,5 @@
 //! The event loop of the live screen. It owns the clock and the pollers.
 
-use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,61 +7,36 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, sleep_until};
 
+use super::dialog::outcome_event;
 use super::export::{self, Export, Exported};
 use super::keys::{Action, action};
-use super::load::{self, LoadPoller};
+use super::load::LoadPoller;
 use super::model::{Model, Open, RecordingState};
 use super::operator::Operator;
 use super::options::{Options, TopError};
-use super::problems;
 use super::record::RecordingWriter;
 use super::replay::notify;
 use super::search::Searcher;
+use super::summary::ClusterState;
 use super::tasks::Tasks;
 use super::terminal::{Input, TerminalGuard, spawn_input_reader, stop_signal};
-use super::update::{Event, Key, apply_event, is_frozen_out, observe};
+use super::update::{Event, Key, apply_event};
+use super::updater::{Change, Updater};
 use super::view::{Live, Theme, draw_live};
+use super::{navigation, problems};
 use logbus_tasks::JoinSet;
-use logbus_watch::load::LoadResult;
 use logbus_watch::poller::{Source, now_ms};
-use logbus_watch::polling::{Observation, Observer};
+use logbus_watch::polling::Observer;
 
-/// Minimum time between redraws for poll results. User input redraws immediately.
-const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
-
-/// When the screen needs to be drawn again.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Redraw {
-    No,
-    AfterInterval,
-    Now,
-}
-
-/// A change of the cluster state that waits for the next regular frame.
-enum Pending {
-    Observation(Box<Observation>),
-    Load(LoadResult, i64),
-    Tick(i64),
-}
-
-fn is_from_same_poller(a: &Observation, b: &Observation) -> bool {
-    match (a, b) {
-        (Observation::Part(a), Observation::Part(b)) => a.part == b.part,
-        _ => std::mem::discriminant(a) == std::mem::discriminant(b),
-    }
-}
+/// Minimum time between two updates of the cluster state, or of a search. User input redraws immediately.
+const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) struct EventLoop<'a, S, O> {
     source: &'a Arc<S>,
     model: Model,
     tasks: &'a mut Tasks<O>,
     recording: Option<&'a RecordingWriter>,
-    /// The latest result of each poller while the screen is frozen. Without them, it would be stale when it is unfrozen.
-    deferred: Vec<Observation>,
-    /// Each change discards the cluster's summary. Collecting them lets the frame for a key reuse it.
-    pending: VecDeque<Pending>,
-    /// Whether the cluster state has changed since the last frame.
-    has_changed: bool,
+    updater: Updater,
     searcher: Searcher,
     exports: JoinSet<Result<Exported, String>>,
 }
@@ -85,9 +59,7 @@ impl<'a, S: Source, O: Operator> EventLoop<'a, S, O> {
             model,
             tasks,
             recording,
-            deferred: Vec::new(),
-            pending: VecDeque::new(),
-            has_changed: false,
+            updater: Updater::default(),
             searcher: Searcher::default(),
             exports: JoinSet::new(),
         }
@@ -100,7 +72,7 @@ impl<'a, S: Source, O: Operator> EventLoop<'a, S, O> {
         let (results_tx, mut results) = mpsc::unbounded_channel();
         let mut stop = std::pin::pin!(stop_signal());
 
-        let (interval, interval_rx) = watch::channel(self.model.cluster.interval);
+        let (interval, interval_rx) = watch::channel(self.model.interval());
         let (wanted_part, wanted_part_rx) = watch::channel(self.model.ui.screen.needs());
         // A recording covers every tab.
         let wanted = self.recording.is_none().then_some(&wanted_part_rx);
@@ -110,33 +82,18 @@ impl<'a, S: Source, O: Operator> EventLoop<'a, S, O> {
         // Data must go stale on screen even when no responses arrive.
         let mut clock = tokio::time::interval(Duration::from_secs(1));
         clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut redraw = Redraw::Now;
-        let mut next_frame = Instant::now();
+        let mut needs_frame = true;
+        let mut has_search_progressed = false;
+        let mut next_update = Instant::now();
 
         while !self.model.quit {
             load_poller.sync(&self.model);
-
-            let is_due = redraw == Redraw::AfterInterval && Instant::now() >= next_frame;
-            // A poll of a large cluster takes a while to apply, so a key goes ahead of the remaining ones.
-            while is_due
-                && inputs.is_empty()
-                && let Some(change) = self.pending.pop_front()
-            {
-                self.apply(change);
-            }
-
-            let is_regular_frame = is_due && inputs.is_empty();
-            if is_regular_frame {
-                next_frame = Instant::now() + REDRAW_INTERVAL;
-            }
-            if is_regular_frame || redraw == Redraw::Now {
-                self.follow_cluster();
-                self.sync_with_model(&results_tx);
+            if needs_frame {
                 self.draw(terminal, &theme)?;
-                redraw = if self.pending.is_empty() { Redraw::No } else { Redraw::AfterInterval };
             }
+            let is_update_ready = self.updater.is_ready(&self.model);
 
-            let needed = tokio::select! {
+            needs_frame = tokio::select! {
                 // Keys first: the user notices a late key, but not a late sample.
                 biased;
                 () = &mut stop => break,
@@ -146,73 +103,80 @@ impl<'a, S: Source, O: Operator> EventLoop<'a, S, O> {
                     while let Ok(input) = inputs.try_recv() {
                         self.on_input(input);
                     }
-                    Redraw::Now
+                    true
                 }
                 Some(event) = results.recv() => {
-                    if let Some(recording) = self.recording {
-                        recording.record_outcome(&event);
-                    }
-                    apply_event(&mut self.model, event);
-                    Redraw::Now
+                    self.on_result(event);
+                    true
                 }
                 Some(Ok(outcome)) = self.exports.join_next() => {
                     self.show_export(outcome)?;
-                    Redraw::Now
+                    true
+                }
+                cluster = self.updater.finished() => {
+                    self.show_cluster(cluster);
+                    true
+                }
+                () = sleep_until(next_update), if is_update_ready || has_search_progressed => {
+                    next_update = Instant::now() + UPDATE_INTERVAL;
+                    if is_update_ready {
+                        self.updater.start(&self.model, &**self.source);
+                    }
+                    std::mem::take(&mut has_search_progressed)
                 }
                 Some(observation) = observer.next() => {
                     if let Some(recording) = self.recording {
                         recording.record(observation.clone());
                     }
-                    self.pending.push_back(Pending::Observation(Box::new(observation)));
-                    Redraw::AfterInterval
+                    self.updater.push(Change::Observation(Box::new(observation)), &self.model);
+                    false
                 }
                 Some((result, at)) = load_poller.next() => {
-                    self.pending.push_back(Pending::Load(result, at));
-                    Redraw::AfterInterval
+                    self.updater.push(Change::Load(result, at), &self.model);
+                    false
                 }
-                () = self.searcher.progressed() => Redraw::AfterInterval,
+                () = self.searcher.progressed() => {
+                    has_search_progressed = true;
+                    false
+                }
                 _ = clock.tick() => {
-                    self.pending.push_back(Pending::Tick(now_ms()));
-                    Redraw::AfterInterval
+                    self.updater.push(Change::Tick(now_ms()), &self.model);
+                    false
                 }
-                () = sleep_until(next_frame), if redraw == Redraw::AfterInterval => Redraw::No,
             };
-            redraw = redraw.max(needed);
 
             self.sync_with_model(&results_tx);
             publish_change(&wanted_part, self.model.ui.screen.needs());
-            if publish_change(&interval, self.model.cluster.interval)
+            if publish_change(&interval, self.model.interval())
                 && let Some(recording) = self.recording
             {
-                recording.set_interval(self.model.cluster.interval);
+                recording.set_interval(self.model.interval());
             }
         }
         Ok(())
     }
 
-    fn apply(&mut self, change: Pending) {
-        match change {
-            Pending::Observation(observation) => self.on_observation(*observation),
-            Pending::Load(result, at) => load::apply(&mut self.model, result, at),
-            Pending::Tick(now) => {
-                apply_event(&mut self.model, Event::Tick(now));
-                self.has_changed = true;
+    fn on_result(&mut self, event: Event) {
+        if let Event::Executed(operation, at, result) = &event {
+            let outcome = outcome_event(operation, *at, result);
+            if let Some(recording) = self.recording {
+                recording.record_outcome(outcome.clone());
             }
+            self.updater.push(Change::Event(outcome), &self.model);
         }
+        apply_event(&mut self.model, event);
     }
 
-    /// Updates what depends on the cluster state, once for each frame and not for each poll.
-    fn follow_cluster(&mut self) {
-        if !std::mem::take(&mut self.has_changed) || self.model.ui.frozen && self.model.trends.last_slot.is_some() {
-            return;
-        }
-        self.model.cluster.take_plans(self.source.plans());
-        apply_event(&mut self.model, Event::Sample);
+    /// Replaces the cluster state, and updates what depends on it.
+    fn show_cluster(&mut self, cluster: ClusterState) {
+        // Even freeing the state of a large cluster takes a while.
+        let previous = std::mem::replace(&mut self.model.cluster, cluster);
+        drop(logbus_tasks::spawn_blocking(move || drop(previous)));
 
-        let operator = &self.tasks.operator;
-        let problems = self.model.cluster.problems().iter();
-        self.model.offers.fixes =
-            problems.filter_map(|problem| Some((problem.id.clone(), operator.fix(problem)?))).collect();
+        if !self.model.ui.frozen || self.model.trends.last_slot.is_none() {
+            apply_event(&mut self.model, Event::Sample);
+            navigation::refresh(&mut self.model);
+        }
     }
 
     fn draw(&mut self, terminal: &mut TerminalGuard, theme: &Theme) -> io::Result<()> {
@@ -233,16 +197,6 @@ impl<'a, S: Source, O: Operator> EventLoop<'a, S, O> {
         terminal.0.draw(|frame| rows = draw_live(&self.model, live, theme, frame.area(), frame.buffer_mut()))?;
         apply_event(&mut self.model, Event::Drawn(rows));
         Ok(())
-    }
-
-    fn on_observation(&mut self, observation: Observation) {
-        if is_frozen_out(&self.model, &observation) {
-            self.deferred.retain(|earlier| !is_from_same_poller(earlier, &observation));
-            self.deferred.push(observation);
-        } else {
-            observe(&mut self.model, observation);
-            self.has_changed = true;
-        }
     }
 
     fn on_input(&mut self, input: Input) {
@@ -272,11 +226,6 @@ impl<'a, S: Source, O: Operator> EventLoop<'a, S, O> {
 
     /// Starts the work that the model requests, and updates what no event reports.
     fn sync_with_model(&mut self, results: &mpsc::UnboundedSender<Event>) {
-        if !self.model.ui.frozen {
-            for observation in std::mem::take(&mut self.deferred) {
-                self.on_observation(observation);
-            }
-        }
         if self.recording.is_some_and(RecordingWriter::has_failed) {
             self.model.recording = Some(RecordingState::Failed);
         }

@@ -56,7 +56,7 @@ impl LoadPoller {
 
     /// Starts or cancels the poll to match the model.
     pub(super) fn sync(&mut self, model: &Model) {
-        let wanted = wanted(model).map(|part| (part, model.cluster.interval));
+        let wanted = wanted(model).map(|part| (part, model.interval()));
         if wanted == self.running.as_ref().map(|(polled, ..)| *polled) {
             return;
         }
@@ -75,13 +75,11 @@ impl LoadPoller {
     }
 }
 
-/// Applies the result of a poll. A frozen screen takes only a result that it has none of.
-pub(super) fn apply(model: &mut Model, result: LoadResult, at: i64) {
+/// Returns whether a frozen screen leaves out a result. It takes only one that it has none of.
+pub(super) fn is_frozen_out(model: &Model, result: &LoadResult) -> bool {
     let is_shown = match result {
         LoadResult::Brokers(_) => model.cluster.broker_loads().is_some(),
         LoadResult::Clients(_) => model.cluster.clients().is_some(),
     };
-    if !(model.ui.frozen && is_shown) {
-        model.cluster.take_load(result, at);
-    }
+    model.ui.frozen && is_shown
 }

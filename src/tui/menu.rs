@@ -2,11 +2,11 @@
 
 use super::dialog::{Choice, Dialog};
 use super::model::{Model, Open, Screen};
-use super::operations::{DeclareGroup, Operation, ResetTo, SkipRecord};
+use super::operations::{DeclareGroup, Operation, ResetTo};
 use super::prompt::Prompt;
 use super::update::move_cursor;
 use super::{export, problems, replay, search};
-use logbus_findings::Subject;
+use logbus_findings::{Fix, Subject};
 use logbus_lag::DeclaredRole;
 use logbus_watch::details::DetailsResponse;
 
@@ -51,7 +51,7 @@ fn choices(model: &Model) -> Choices {
     let row = ui.cursor[ui.screen.index()].key.clone();
     match (&ui.open, ui.screen) {
         (Some(Open::Records(_) | Open::Record(..)), _) => {
-            previews(skip(model).map(|skip| ('s', Operation::SkipRecord(skip))))
+            previews(skip(model).map(|fix| ('s', Operation::Fix { fix, advice: None })))
         }
         (Some(Open::Broker(id)), _) => broker_choices(Some(*id)),
         (Some(Open::Group(group)), _) => group_choices(group.clone()),
@@ -95,7 +95,7 @@ pub(super) fn group_of_records(model: &Model) -> Option<&str> {
 }
 
 /// Returns the skip of the selected record, if that is the next one for its group.
-pub(super) fn skip(model: &Model) -> Option<SkipRecord> {
+pub(super) fn skip(model: &Model) -> Option<Fix> {
     let group = group_of_records(model)?;
     let export::RecordId { topic, partition, offset } = export::selected_record(model)?;
 
@@ -103,7 +103,7 @@ pub(super) fn skip(model: &Model) -> Option<SkipRecord> {
     let committed = offsets.iter().find(|each| each.topic == topic && each.partition == partition)?.committed?;
 
     let is_next = offset == committed || first_listed_from(model, committed) == Some(offset);
-    is_next.then(|| SkipRecord { group: group.to_owned(), topic, partition, offset, committed })
+    is_next.then(|| Fix::SkipRecord { group: group.to_owned(), topic, partition, offset })
 }
 
 /// Returns the offset of the first record from `start` on, if the list cannot have left out an earlier one.
@@ -177,20 +177,21 @@ mod tests {
         listed(press(model, "4\nm"), offsets)
     }
 
-    fn previewed_skip(model: Model, keys: &str) -> Option<SkipRecord> {
+    fn skip_of(offset: i64) -> Fix {
+        Fix::SkipRecord { group: "billing".into(), topic: "orders".into(), partition: 0, offset }
+    }
+
+    fn previewed_skip(model: Model, keys: &str) -> Option<Fix> {
         match press(model, keys).effects.last() {
-            Some(Effect::Preview(Operation::SkipRecord(skip))) => Some(skip.clone()),
+            Some(Effect::Preview(Operation::Fix { fix, .. })) => Some(fix.clone()),
             _ => None,
         }
     }
 
     #[test]
     fn the_blocking_record_can_be_skipped_from_the_list_and_when_it_is_open() {
-        let expected =
-            SkipRecord { group: "billing".into(), topic: "orders".into(), partition: 0, offset: 17, committed: 17 };
-
         for keys in ["as", "\nas", "\njja\n"] {
-            assert_eq!(previewed_skip(blocked_group(&[17, 18]), keys), Some(expected.clone()), "{keys:?}");
+            assert_eq!(previewed_skip(blocked_group(&[17, 18]), keys), Some(skip_of(17)), "{keys:?}");
         }
     }
 
@@ -213,8 +214,7 @@ mod tests {
 
     #[test]
     fn the_record_after_a_transaction_marker_blocks_the_group() {
-        let skip = previewed_skip(blocked_group(&[18, 19]), "as").unwrap();
-        assert_eq!((skip.committed, skip.offset), (17, 18));
+        assert_eq!(previewed_skip(blocked_group(&[18, 19]), "as"), Some(skip_of(18)));
     }
 
     #[test]

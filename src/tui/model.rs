@@ -1,9 +1,9 @@
 //! The state of `top`: the cluster state and the UI state. Plain data, without widgets or a clock.
 
-use std::collections::HashMap;
+use std::time::Duration;
 
 use super::dialog::Dialog;
-use super::operations::{DemoStep, Operation};
+use super::operations::DemoStep;
 use super::replay::Replay;
 use super::summary::ClusterState;
 use super::trends::Trends;
@@ -82,6 +82,11 @@ impl Screen {
             Screen::Transactions => Some(Part::Transactions),
             _ => None,
         }
+    }
+
+    /// Returns whether its rows are named after topics, groups or applications, and not after nodes.
+    pub(crate) const fn has_names(self) -> bool {
+        !matches!(self, Screen::Brokers | Screen::Quorum)
     }
 
     /// Returns the position of the tab.
@@ -198,6 +203,8 @@ pub(crate) struct Ui {
     pub help: bool,
     /// Rows that a page key scrolls: the height of the table last drawn.
     pub page: usize,
+    /// The poll interval, once the user has changed it.
+    pub interval: Option<Duration>,
 }
 
 impl Default for Ui {
@@ -215,6 +222,7 @@ impl Default for Ui {
             frozen: false,
             help: false,
             page: 10,
+            interval: None,
         }
     }
 }
@@ -246,11 +254,9 @@ pub(crate) enum RecordingState {
     Failed,
 }
 
-/// What the operator can do in the cluster's current state.
+/// What the operator can do.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Offers {
-    /// The operation that ends each problem that has one.
-    pub fixes: HashMap<FindingId, Operation>,
     /// The incidents of the demo.
     pub incidents: Vec<DemoStep>,
     /// Whether every change is refused.
@@ -286,4 +292,11 @@ pub(crate) struct Model {
     pub bootstrap: String,
     /// Whether the user has asked to quit.
     pub quit: bool,
+}
+
+impl Model {
+    /// Returns the poll interval. The cluster state gets a new one with its next update.
+    pub fn interval(&self) -> Duration {
+        self.ui.interval.unwrap_or(self.cluster.interval)
+    }
 }

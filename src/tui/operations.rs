@@ -4,10 +4,11 @@
 use std::any::Any;
 use std::sync::Arc;
 
+use logbus_findings::Fix;
 use logbus_lag::DeclaredRole;
 
 /// An operation that changes the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Operation {
     /// Elects the preferred leaders of a topic, or of one partition.
     Elect(String, Option<i32>),
@@ -19,8 +20,6 @@ pub enum Operation {
     DeleteTopic(String),
     /// Resets the committed offsets of a group.
     ResetOffsets(String, ResetTo),
-    /// Moves a group past the one record that blocks it.
-    SkipRecord(SkipRecord),
     /// Declares the role of a group, or removes its declaration.
     DeclareGroup(DeclareGroup),
     /// Deletes a group.
@@ -31,11 +30,16 @@ pub enum Operation {
     CancelMoves(Option<(String, i32)>),
     /// Removes the replication throttles.
     ClearThrottles,
-    /// Runs the command that a finding suggests.
-    Fix(Fix),
+    /// Applies a fix.
+    Fix {
+        /// The fix.
+        fix: Fix,
+        /// What its finding says about when the fix is right.
+        advice: Option<String>,
+    },
     /// Reverts the last change that was made from this `top`.
     Undo,
-    /// Causes or ends an incident of the demo.
+    /// Causes an incident of the demo.
     DemoStep(DemoStep),
 }
 
@@ -72,21 +76,6 @@ pub enum ResetTo {
     Time(String),
 }
 
-/// The record that blocks a group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SkipRecord {
-    /// The group.
-    pub group: String,
-    /// The topic of the record.
-    pub topic: String,
-    /// The partition of the record.
-    pub partition: i32,
-    /// The offset of the record.
-    pub offset: i64,
-    /// The group's committed offset. It is lower than `offset` if it is that of a transaction marker or a deleted record.
-    pub committed: i64,
-}
-
 /// The declaration of a group, or its removal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeclareGroup {
@@ -96,15 +85,6 @@ pub struct DeclareGroup {
     pub role: Option<DeclaredRole>,
     /// The limit as the user typed it.
     pub limit: Option<String>,
-}
-
-/// The command that a finding suggests.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fix {
-    /// The command line.
-    pub command: String,
-    /// What the user must know before running it.
-    pub cautions: Vec<String>,
 }
 
 /// Something that the demo does to its brokers or its applications.
@@ -150,9 +130,6 @@ impl Operation {
                 format!("reset group {group} to a time")
             }
             Operation::ResetOffsets(group, ResetTo::Time(time)) => format!("reset group {group} to {time}"),
-            Operation::SkipRecord(SkipRecord { group, topic, partition, offset, .. }) => {
-                format!("skip offset {offset} of {topic}-{partition} for group {group}")
-            }
             Operation::DeclareGroup(declaration) => declaration.text(),
             Operation::DeleteGroup(group) => format!("delete group {group} and its offsets"),
             Operation::Drain(broker) => format!("drain broker {broker}: move all replicas to other brokers"),
@@ -161,7 +138,10 @@ impl Operation {
                 format!("cancel the reassignment of {topic}-{partition}")
             }
             Operation::ClearThrottles => "remove all replication throttles".to_owned(),
-            Operation::Fix(_) => "apply the suggested fix".to_owned(),
+            Operation::Fix { fix: Fix::SkipRecord { group, topic, partition, offset }, .. } => {
+                format!("skip offset {offset} of {topic}-{partition} for group {group}")
+            }
+            Operation::Fix { fix, .. } => fix.label()[..1].to_lowercase() + &fix.label()[1..],
             Operation::Undo => "undo the last change".to_owned(),
             Operation::DemoStep(step) => step.title.clone(),
         }

@@ -15,11 +15,6 @@ pub trait Operator: Send + Sync + 'static {
     /// Executes a previewed operation. Returns lines that describe the outcome, the most important first.
     fn execute(&self, preview: Preview) -> impl Future<Output = OperationResult<Vec<String>>> + Send;
 
-    /// Returns the operation that ends a problem, if there is one.
-    fn fix(&self, _problem: &Finding) -> Option<Operation> {
-        None
-    }
-
     /// Returns the incidents that the user can cause. Only the demo has any.
     fn incidents(&self) -> Vec<DemoStep> {
         Vec::new()

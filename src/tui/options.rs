@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::model::{Model, Screen, Ui};
 use super::view::Theme;
+use logbus_findings::Thresholds;
 use logbus_watch::ClusterSnapshot;
 
 /// Options of `top`.
@@ -26,6 +27,8 @@ pub struct Options {
     pub colour: bool,
     /// The file to record to. Without a terminal, `top` only records.
     pub record: Option<PathBuf>,
+    /// The thresholds of the findings.
+    pub thresholds: Thresholds,
 }
 
 impl Default for Options {
@@ -38,6 +41,7 @@ impl Default for Options {
             size: None,
             colour: colour_from_env(),
             record: None,
+            thresholds: Thresholds::default(),
         }
     }
 }
@@ -49,8 +53,11 @@ impl Options {
     }
 
     pub(super) fn initial_model(&self) -> Model {
+        let mut cluster = ClusterSnapshot { interval: self.interval, ..ClusterSnapshot::default() };
+        cluster.set_thresholds(self.thresholds);
+
         Model {
-            cluster: ClusterSnapshot { interval: self.interval, ..ClusterSnapshot::default() }.into(),
+            cluster: cluster.into(),
             ui: Ui { screen: self.screen, ..Ui::default() },
             bootstrap: self.bootstrap.clone(),
             ..Model::default()

@@ -1,10 +1,12 @@
 //! Selects, opens and fixes a problem. Pure, like everything that `update` calls.
 
+use super::dialog::{Choice, Dialog};
 use super::model::{Focus, Model, Open, Screen};
+use super::operations::Operation;
 use super::update::move_cursor;
 use super::{dialog, navigation, replay, rows};
 use logbus_findings::group::Reason;
-use logbus_findings::{Evidence, Finding, FindingId, Subject};
+use logbus_findings::{Evidence, Finding, FindingId, Kind, Next, Piece, Subject};
 use logbus_watch::details::Reading;
 
 /// Returns the index of the selected problem, if the overview is shown and its cursor is among the problems.
@@ -106,14 +108,69 @@ pub(super) fn blocking_record(model: &Model, id: &FindingId) -> Option<Reading> 
     Some(Reading { topic: topic.clone(), partition: Some(*partition), from: position.committed.or(position.start) })
 }
 
-/// Previews the fix of the current problem, or says why there is none.
+/// Returns whether the fix key does something for a problem.
+pub(super) fn has_fix(model: &Model, problem: &Finding) -> bool {
+    model.replay.is_none() && next_step(model, problem).fix().is_some()
+}
+
+/// Returns the step that ends a problem. For a group that waits for a transaction, that is the transaction's.
+fn next_step<'a>(model: &'a Model, problem: &'a Finding) -> &'a Next {
+    let (Kind::GroupHeldBack, Subject::Group(group)) = (problem.id.kind, &problem.id.subject) else {
+        return &problem.next;
+    };
+    let blocks =
+        |other: &&Finding| matches!(&other.evidence, Evidence::Transaction { groups, .. } if groups.contains(group));
+    &model.cluster.problems().iter().find(blocks).unwrap_or(problem).next
+}
+
+/// Previews the fix of the current problem, lists them if it has several, or says why there is none.
 pub(super) fn fix(model: &mut Model) {
-    let Some(id) = current(model).map(|problem| problem.id.clone()) else {
+    let Some(problem) = current(model) else {
         return replay::notify(model, "no problem is selected: the overview lists them".to_owned(), true);
     };
 
-    match model.offers.fixes.get(&id).cloned() {
-        Some(operation) => dialog::open_preview(model, operation),
-        None => replay::notify(model, "top cannot apply this fix: follow the step after `next:`".to_owned(), true),
+    let mut operations = fixes(next_step(model, problem));
+    match operations.len() {
+        0 => {
+            replay::notify(model, "no change to the cluster fixes this: follow the step after `next:`".to_owned(), true)
+        }
+        1 => dialog::open_preview(model, operations.remove(0)),
+        _ => {
+            let choices = ('1'..='9').zip(operations.into_iter().map(Choice::Preview)).collect();
+            model.dialog = Some(Dialog::Menu { choices, selected: 0 });
+        }
+    }
+}
+
+fn fixes(next: &Next) -> Vec<Operation> {
+    // A fix within a sentence is right only under the conditions that the sentence states.
+    let advice = (!next.is_command()).then(|| next.to_string());
+
+    let operation = |piece: &Piece| match piece {
+        Piece::Fix(fix) => Some(Operation::Fix { fix: fix.clone(), advice: advice.clone() }),
+        Piece::Text(_) | Piece::Command(_) => None,
+    };
+    next.pieces().iter().filter_map(operation).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_findings::Fix;
+
+    #[test]
+    fn each_fix_of_a_sentence_is_offered_with_that_sentence() {
+        let drain = Fix::DrainBroker { broker: 3 };
+        assert_eq!(fixes(&drain.clone().into()), [Operation::Fix { fix: drain.clone(), advice: None }]);
+
+        let next = Next::from("run ").then(drain.clone()).then(" or ").then(Fix::Rebalance);
+        let expected = [drain, Fix::Rebalance].map(|fix| Operation::Fix { fix, advice: Some(next.to_string()) });
+        assert_eq!(fixes(&next), expected);
+    }
+
+    #[test]
+    fn a_name_that_looks_like_a_command_is_not_offered() {
+        let advice = "start the consumers of `logbus groups reset-offsets billing --topic pay --to-latest`";
+        assert_eq!(fixes(&advice.into()), []);
     }
 }

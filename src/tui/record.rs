@@ -11,10 +11,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use super::dialog::outcome_event;
-use super::options::TopError;
+use super::options::{Options, TopError};
 use super::terminal::stop_signal;
-use super::update::Event;
 use logbus_watch::events::Incident;
 use logbus_watch::format;
 use logbus_watch::poller::Source;
@@ -40,10 +38,11 @@ pub(super) struct RecordingWriter {
 
 impl RecordingWriter {
     /// Creates the file. Never overwrites an existing one, which may be the only record of an earlier incident.
-    pub(super) fn create(path: &Path, interval: Duration, source: &impl Source) -> Result<RecordingWriter, TopError> {
+    pub(super) fn create(path: &Path, options: &Options, source: &impl Source) -> Result<RecordingWriter, TopError> {
         let failed = |source| TopError::Unrecorded { path: path.to_owned(), source };
         let file = File::create_new(path).map_err(failed)?;
-        let recorder = Recorder::new(interval).map_err(failed)?.with_lag_policy(source.lag_policy());
+        let recorder = Recorder::new(options.interval).map_err(failed)?;
+        let recorder = recorder.with_lag_policy(source.lag_policy()).with_thresholds(options.thresholds);
 
         let (entries, inbox) = sync_channel(QUEUE_CAPACITY);
         let thread = std::thread::spawn(move || write(file, recorder, &inbox));
@@ -55,11 +54,9 @@ impl RecordingWriter {
         let _ = self.entries.try_send(Entry::Observation(observation));
     }
 
-    /// Records the event if it is the outcome of an operation.
-    pub(super) fn record_outcome(&self, event: &Event) {
-        if let Event::Executed(operation, at, result) = event {
-            let _ = self.entries.try_send(Entry::Done(outcome_event(operation, *at, result)));
-        }
+    /// Records the outcome of an operation.
+    pub(super) fn record_outcome(&self, outcome: Incident) {
+        let _ = self.entries.try_send(Entry::Done(outcome));
     }
 
     /// Records a change of the poll interval.

@@ -4,6 +4,7 @@
 //! a column.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::partition::{State, Trust};
@@ -26,6 +27,8 @@ pub(super) enum ReplicaState {
 #[derive(Debug)]
 pub(super) struct ReplicaMap {
     partitions: usize,
+    /// Each topic, with the positions of its partitions.
+    topics: Vec<(String, Range<usize>)>,
     /// Each broker's replicas, with the position of their partition among those of the cluster.
     brokers: HashMap<i32, Vec<(u32, ReplicaState)>>,
 }
@@ -53,12 +56,24 @@ impl ReplicaMap {
             }
             partitions += 1;
         }
-        ReplicaMap { partitions, brokers }
+        let mut end = 0;
+        let topics = cluster.snapshot.topics.iter().map(|topic| {
+            let start = end;
+            end += topic.partitions.len();
+            (topic.name.clone(), start..end)
+        });
+        ReplicaMap { partitions, topics: topics.collect(), brokers }
     }
 
     /// Returns the most partitions that a cell stands for, in a row of this width.
     pub(super) fn partitions_per_cell(&self, width: usize) -> usize {
         self.partitions.div_ceil(width.max(1)).max(1)
+    }
+
+    /// Returns each topic with its cells, in a row of this width.
+    pub(super) fn topics(&self, width: usize) -> impl Iterator<Item = (&str, Range<usize>)> {
+        let cell = move |position: usize| position * width.min(self.partitions) / self.partitions.max(1);
+        self.topics.iter().map(move |(name, positions)| (name.as_str(), cell(positions.start)..cell(positions.end)))
     }
 
     /// Returns a broker's row. Each cell has the worst of its replicas, or `None` if the broker has none there.

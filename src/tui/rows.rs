@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use logbus_findings::Subject;
+use logbus_findings::{Severity, Subject};
 use logbus_model::SortRows as _;
 use logbus_watch::details::{DetailsResponse, ReadRecord, Setting};
 use logbus_watch::on_demand::{self, IncidentRow, MoveRow, QuorumRow, TransactionRow};
@@ -103,12 +103,12 @@ pub(super) fn groups(model: &Model) -> Vec<GroupRow> {
     sort_groups(model, model.cluster.summary().groups.clone())
 }
 
-/// The overview has space for only a few groups. Unless the user has chosen an order, those with a problem come first,
-/// because leftover groups have the oldest records.
+/// Unless the user has chosen an order, the groups with a problem come first, and then the running ones. Leftover groups
+/// have the oldest records, and would fill the screen.
 fn sort_groups(model: &Model, rows: Vec<GroupRow>) -> Vec<GroupRow> {
-    let mut rows = filter_and_sort(model, Screen::Groups, rows, GROUP_SORTS);
-    let sort = model.ui.sort[Screen::Overview.index()];
-    if model.ui.screen != Screen::Overview || sort.column != 0 || sort.reversed {
+    let rows = filter_and_sort(model, Screen::Groups, rows, GROUP_SORTS);
+    let sort = model.ui.sort[model.ui.screen.index()];
+    if sort.column != 0 || sort.reversed {
         return rows;
     }
 
@@ -118,11 +118,25 @@ fn sort_groups(model: &Model, rows: Vec<GroupRow>) -> Vec<GroupRow> {
             worst.entry(group).or_insert(finding.severity);
         }
     }
-    rows.sort_rows_by_key(|row| {
-        let severity = worst.get(&row.id).copied();
-        (severity.is_none(), severity)
-    });
-    rows
+    // Each rank is computed once, because looking up a group's role matches patterns.
+    let rank = |row: &GroupRow| match worst.get(&row.id) {
+        Some(severity) => Rank::Problem(*severity),
+        None if model.cluster.ignores_group(&row.id) => Rank::Ignored,
+        None if row.members > 0 || row.rate_out.is_some_and(|rate| rate > 0.0) => Rank::Running,
+        None => Rank::Inactive,
+    };
+    let mut ranked = Vec::from_iter(rows.into_iter().map(|row| (rank(&row), row)));
+    ranked.sort_rows_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, row)| row).collect()
+}
+
+/// The place of a group in the default order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Problem(Severity),
+    Running,
+    Inactive,
+    Ignored,
 }
 
 /// Returns the partitions of the open group, filtered and sorted.

@@ -35,7 +35,7 @@ pub async fn run_view(
 
     let mut recording = None;
     if let Some(path) = &options.record {
-        let writer = RecordingWriter::create(path, options.interval, &*source)?;
+        let writer = RecordingWriter::create(path, &options, &*source)?;
         if !terminal::is_interactive() {
             record::run_headless(&source, writer, options.interval).await?;
             return Ok(Outcome::default());

@@ -34,7 +34,8 @@ impl Summary {
 /// The state of the cluster with its summary. Any mutable access discards the summary.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClusterState {
-    cluster: ClusterSnapshot,
+    /// A clone shares it until its first change.
+    cluster: Arc<ClusterSnapshot>,
     summary: OnceLock<Arc<Summary>>,
 }
 
@@ -54,13 +55,13 @@ impl ClusterState {
 
     /// Returns the state without its summary.
     pub fn into_snapshot(self) -> ClusterSnapshot {
-        self.cluster
+        Arc::unwrap_or_clone(self.cluster)
     }
 }
 
 impl From<ClusterSnapshot> for ClusterState {
     fn from(cluster: ClusterSnapshot) -> ClusterState {
-        ClusterState { cluster, summary: OnceLock::new() }
+        ClusterState { cluster: Arc::new(cluster), summary: OnceLock::new() }
     }
 }
 
@@ -75,6 +76,6 @@ impl Deref for ClusterState {
 impl DerefMut for ClusterState {
     fn deref_mut(&mut self) -> &mut ClusterSnapshot {
         self.summary.take();
-        &mut self.cluster
+        Arc::make_mut(&mut self.cluster)
     }
 }

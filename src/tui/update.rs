@@ -301,8 +301,8 @@ fn handle_action(model: &mut Model, action: Action) {
         Action::ReverseSort => ui.sort[at].reversed = !ui.sort[at].reversed,
         Action::ToggleProblemsOnly => ui.problems_only = !ui.problems_only,
         Action::ToggleFreeze => ui.frozen = !ui.frozen,
-        Action::Slower => model.cluster.interval = (model.cluster.interval * 2).min(MAX_INTERVAL),
-        Action::Faster => model.cluster.interval = (model.cluster.interval / 2).max(MIN_INTERVAL),
+        Action::Slower => model.ui.interval = Some((model.interval() * 2).min(MAX_INTERVAL)),
+        Action::Faster => model.ui.interval = Some((model.interval() / 2).max(MIN_INTERVAL)),
         Action::ToggleHelp => ui.help = true,
         // These apply only to recordings.
         Action::Step(_) | Action::Minutes(_) | Action::NextEvent | Action::PreviousEvent | Action::SeekToTime => {}
@@ -313,14 +313,23 @@ fn handle_action(model: &mut Model, action: Action) {
 
 fn switch_tab(model: &mut Model, screen: Screen) {
     let ui = &mut model.ui;
-    if ui.screen != screen {
-        // A filter matches one kind of name, so it does not carry over to another tab.
-        ui.filter.clear();
-        ui.screen = screen;
+
+    // The filter of a detail view ends with it.
+    let mut previous = ui.screen;
+    if let Some(place) = ui.trail.drain(..).next() {
+        previous = place.screen;
+        ui.filter = place.filter;
     }
+    ui.screen = screen;
     ui.open = None;
-    ui.trail.clear();
     ui.focus = Focus::Problem { index: 0, id: None };
+
+    if screen != previous && !model.ui.filter.is_empty() {
+        let applies = previous.has_names() && screen.has_names() && !rows::keys(model).is_empty();
+        if !applies {
+            model.ui.filter.clear();
+        }
+    }
     navigation::request_details(model);
 }
 
@@ -405,6 +414,19 @@ mod tests {
     }
 
     #[test]
+    fn a_filter_follows_to_a_tab_in_which_it_matches() {
+        let m = after(vec![topics(&["pay.in", "clicks"]), groups(&["audit", "pay-out"])]);
+        let filtered = |text: &str| update(press(m.clone(), &format!("2/{text}")), Event::Key(Key::Enter));
+
+        assert_eq!(rows::keys(&press(filtered("pay"), "4")), ["pay-out"]);
+        assert_eq!(rows::keys(&press(filtered("clicks"), "4")), ["audit", "pay-out"]);
+        assert_eq!(press(filtered("pay"), "5").ui.filter, "");
+
+        let opened = update(filtered("pay"), Event::Key(Key::Enter));
+        assert_eq!(press(opened, "4").ui.filter, "pay");
+    }
+
+    #[test]
     fn q_is_text_in_the_filter_and_ctrl_c_always_quits() {
         let m = press(Model::default(), "/q");
         assert!(!m.quit);
@@ -455,8 +477,8 @@ mod tests {
 
     #[test]
     fn the_interval_is_bounded_at_both_ends() {
-        assert_eq!(press(Model::default(), &"+".repeat(20)).cluster.interval, MAX_INTERVAL);
-        assert_eq!(press(Model::default(), &"-".repeat(20)).cluster.interval, MIN_INTERVAL);
+        assert_eq!(press(Model::default(), &"+".repeat(20)).interval(), MAX_INTERVAL);
+        assert_eq!(press(Model::default(), &"-".repeat(20)).interval(), MIN_INTERVAL);
     }
 
     #[test]

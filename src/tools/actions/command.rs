@@ -1,5 +1,6 @@
 //! Equivalent commands.
 
+use logbus_findings::{Next, Piece};
 use logbus_model::SuggestedCommand;
 
 /// Adds the connection options to a command. They go before any `--`, after which they would be parsed as names.
@@ -8,25 +9,17 @@ pub fn with_connection_options(command: &SuggestedCommand, options: &str) -> Str
     command.clone().flag("\0").to_string().replace(" \0", options)
 }
 
-/// Adds the connection options to the next step of a finding: a command, or a sentence with commands in backticks.
-pub fn next_with_connection_options(next: &str, options: &str) -> String {
-    let complete = |text: &str| {
-        if !text.starts_with("logbus ") {
-            return text.to_owned();
-        }
+/// Formats the next step of a finding, with the connection options in each of its commands.
+pub fn next_with_connection_options(next: &Next, options: &str) -> String {
+    let quote = if next.is_command() { "" } else { "`" };
+    let complete = |command: &SuggestedCommand| format!("{quote}{}{quote}", with_connection_options(command, options));
 
-        let mut is_quoted = false;
-        let mut is_escaped = false;
-        let separator = text.char_indices().find(|&(at, c)| {
-            is_quoted ^= c == '\'' && !is_escaped;
-            is_escaped = c == '\\' && !is_quoted && !is_escaped;
-            !is_quoted && text[at..].starts_with(" -- ")
-        });
-        let (before, after) = text.split_at(separator.map_or(text.len(), |(at, _)| at));
-        format!("{before}{options}{after}")
+    let text = |piece: &Piece| match piece {
+        Piece::Text(text) => text.clone(),
+        Piece::Command(command) => complete(command),
+        Piece::Fix(fix) => complete(&fix.command()),
     };
-
-    if next.starts_with("logbus ") { complete(next) } else { Vec::from_iter(next.split('`').map(complete)).join("`") }
+    next.pieces().iter().map(text).collect()
 }
 
 /// Completes the commands that set and that unset values, and returns those that have something to change.

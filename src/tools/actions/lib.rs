@@ -16,6 +16,7 @@ mod dialog;
 mod erased;
 mod error;
 pub mod features;
+pub mod fix;
 pub mod groups;
 pub mod journal;
 pub mod manifest;

@@ -1,6 +1,6 @@
 //! Describes and alters the quotas of users, clients and IP addresses (KIP-546).
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{Refusal, Result};
 use logbus_client::{ClientError, Cluster, Target};
@@ -11,7 +11,7 @@ use logbus_wire::messages::alter_client_quotas::{
 use logbus_wire::messages::describe_client_quotas::{ComponentData, DescribeClientQuotasRequest};
 
 /// A quota entity type (`ClientQuotaEntity`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum EntityType {
     /// The authenticated user name.
@@ -37,7 +37,7 @@ impl EntityType {
 }
 
 /// One component of a quota entity.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Part {
     /// The entity type.
     #[serde(rename = "type")]

@@ -71,6 +71,17 @@ pub struct Limit {
     pub shared_by: Shared,
 }
 
+/// The change of a quota that frees one client.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Relief {
+    /// The entity whose quota changes.
+    pub entity: Vec<Part>,
+    /// The quota type.
+    pub kind: Kind,
+    /// The new limit, or `None` to remove the quota.
+    pub value: Option<f64>,
+}
+
 /// The quotas of one type that apply to a client.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Decided {
@@ -164,15 +175,15 @@ impl Limit {
         self.entity.iter().map(part).collect::<Vec<_>>().join(", ")
     }
 
-    /// Returns the preview that frees one client from this quota, and changes nothing for other client IDs.
+    /// Returns the change that frees one client from this quota, and changes nothing for other client IDs.
     ///
     /// A quota that names the client is removed. One that others share is overridden with a higher one.
-    pub fn relief_command(&self, kind: Kind, client_id: &str) -> SuggestedCommand {
+    pub fn relief(&self, kind: Kind, client_id: &str) -> Relief {
         /// Ten times a tiny byte rate would still be tiny.
         const MIN_BYTE_RATE: f64 = 1_048_576.0;
 
         if self.client_id().is_some() {
-            return quota_command("quotas unset", &self.entity).arg(kind.name()).flag("--dry-run");
+            return Relief { entity: self.entity.clone(), kind, value: None };
         }
 
         let raised = match kind {
@@ -181,7 +192,7 @@ impl Limit {
         };
         let mut entity = Vec::from_iter(self.entity.iter().filter(|part| part.kind == EntityType::User).cloned());
         entity.push(Part { kind: EntityType::ClientId, name: Some(client_id.to_owned()) });
-        quota_command("quotas set", &entity).arg(format!("{}={raised}", kind.name())).flag("--dry-run")
+        Relief { entity, kind, value: Some(raised) }
     }
 }
 
@@ -360,17 +371,15 @@ mod tests {
     fn relief_removes_a_clients_own_quota_and_overrides_a_shared_one() {
         let relief = |quotas| {
             let found = limits(&[quotas], Kind::ProducerByteRate, "alice", "app");
-            found[0].relief_command(Kind::ProducerByteRate, "app").to_string()
+            let relief = found[0].relief(Kind::ProducerByteRate, "app");
+            (relief.entity, relief.value)
         };
 
-        assert_eq!(
-            relief(set(Some(Some("alice")), Some(Some("app")), 10.0)),
-            "logbus quotas unset --user alice --client-id app producer_byte_rate --dry-run"
-        );
-        assert_eq!(
-            relief(set(Some(None), None, 2e6)),
-            "logbus quotas set --default-user --client-id app producer_byte_rate=20000000 --dry-run"
-        );
+        let own = set(Some(Some("alice")), Some(Some("app")), 10.0);
+        assert_eq!(relief(own.clone()), (own.entity, None));
+
+        let overriding = set(Some(None), Some(Some("app")), 2e7);
+        assert_eq!(relief(set(Some(None), None, 2e6)), (overriding.entity, Some(2e7)));
     }
 
     #[test]

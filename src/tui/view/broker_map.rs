@@ -23,6 +23,9 @@ const GAP: u16 = 2;
 const WIDE: u16 = 110;
 const GAUGE_WIDTH: u16 = 11;
 const MAX_RACK_WIDTH: usize = 12;
+
+/// The fewest characters to which the name of a topic is shortened.
+const MIN_LABEL_WIDTH: usize = 5;
 /// The column of the state, among those of [`figures`].
 const STATE: usize = 2;
 
@@ -48,17 +51,50 @@ fn style_of(state: ReplicaState, theme: &Theme) -> Style {
     }
 }
 
+/// The figures of the brokers, and the space that they leave for the map.
+struct Columns {
+    figures: Vec<[String; 6]>,
+    widths: [u16; 6],
+    figures_width: u16,
+    map_start: u16,
+    map_width: usize,
+}
+
+impl Columns {
+    fn new(model: &Model, brokers: &[&BrokerRow], frame: Frame, panel_width: u16) -> Columns {
+        let is_wide = panel_width >= WIDE;
+        let figures = Vec::from_iter(brokers.iter().map(|broker| figures(model, broker, is_wide)));
+        let widths: [u16; 6] =
+            std::array::from_fn(|column| cells(figures.iter().map(|row| width(&row[column])).max().unwrap_or(0)));
+
+        let figures_width = 1 + widths.iter().filter(|width| **width > 0).map(|width| width + GAP).sum::<u16>();
+        let map_start = figures_width + if is_wide { GAUGE_WIDTH + 1 } else { 0 };
+        let map_width = usize::from(panel_width.saturating_sub(frame.width().max(1) + map_start));
+        Columns { figures, widths, figures_width, map_start, map_width }
+    }
+}
+
+/// Returns whether any topic has a label in a panel of this width.
+pub(super) fn has_labels(model: &Model, frame: Frame, panel_width: u16) -> bool {
+    let brokers = Vec::from_iter(&model.cluster.summary().brokers);
+    labels(model, Columns::new(model, &brokers, frame, panel_width).map_width).next().is_some()
+}
+
+/// Returns the first cell and the label of each topic that has enough cells for one.
+fn labels(model: &Model, map_width: usize) -> impl Iterator<Item = (u16, String)> {
+    model.cluster.replica_map().topics(map_width).filter_map(|(name, span)| {
+        let max_width = span.len().saturating_sub(1);
+        let fits = max_width >= width(name).min(MIN_LABEL_WIDTH);
+        fits.then(|| (cells(span.start), format!("└{}", shorten(name, max_width))))
+    })
+}
+
 pub(super) fn draw(model: &Model, frame: Frame, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let all = &model.cluster.summary().brokers;
     let shown = worst_that_fit(all, usize::from(area.height.saturating_sub(frame.height())));
     let is_wide = area.width >= WIDE;
-
-    let figures = Vec::from_iter(shown.iter().map(|broker| figures(model, broker, is_wide)));
-    let widths: [u16; 6] =
-        std::array::from_fn(|column| cells(figures.iter().map(|row| width(&row[column])).max().unwrap_or(0)));
-    let figures_width = 1 + widths.iter().filter(|width| **width > 0).map(|width| width + GAP).sum::<u16>();
-    let map_start = figures_width + if is_wide { GAUGE_WIDTH + 1 } else { 0 };
-    let map_width = usize::from(area.width.saturating_sub(frame.width().max(1) + map_start));
+    let Columns { figures, widths, figures_width, map_start, map_width } =
+        Columns::new(model, &shown, frame, area.width);
 
     let map = model.cluster.replica_map();
     let map_rows = Vec::from_iter(shown.iter().map(|broker| map.row(broker.id, map_width)));
@@ -79,6 +115,13 @@ pub(super) fn draw(model: &Model, frame: Frame, theme: &Theme, area: Rect, buf: 
             if let Some(state) = *state {
                 buf[position].set_symbol(legend(state).0).set_style(style_of(state, theme));
             }
+        }
+    }
+
+    if let Some(row) = body.rows().nth(shown.len()) {
+        for (cell, label) in labels(model, map_width) {
+            let max_width = usize::from(row.width.saturating_sub(map_start + cell));
+            buf.set_stringn(row.x + map_start + cell, row.y, label, max_width, theme.dim());
         }
     }
 }

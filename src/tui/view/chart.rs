@@ -1,5 +1,7 @@
 //! One chart over time, with its axes and the events.
 
+use std::ops::RangeInclusive;
+
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::Style;
@@ -17,7 +19,7 @@ use logbus_watch::rows::Health;
 
 /// The symbol of an event, on the time axis and in the list of events.
 pub(super) const EVENT_MARK: &str = "▲";
-/// The spans of the time axis, in slots. A chart takes the shortest that has all its values.
+/// The spans of the time axis, in slots. Charts side by side take the shortest that has all their values.
 const SPANS: [i64; 3] = [SLOTS / 5, 2 * SLOTS / 5, SLOTS];
 /// The next value is due within this many slots. Until then, the chart ends with the last one and not with a gap.
 const DUE_SLOTS: i64 = 2;
@@ -78,13 +80,8 @@ struct Window {
 }
 
 impl Window {
-    fn of(series: &Series, now_ms: i64) -> Window {
-        let now = slot_of(now_ms);
-        let slots = series.slots().unwrap_or(now..=now);
-        let last = if (0..=DUE_SLOTS).contains(&(now - slots.end())) { *slots.end() } else { now };
-
-        let count = SPANS.into_iter().find(|span| last - span < *slots.start()).unwrap_or(SLOTS);
-        Window { first: last - count + 1, count }
+    fn of(series: &Series, now_ms: i64, count: i64) -> Window {
+        Window { first: shown_slots(series, now_ms).end() - count + 1, count }
     }
 
     /// Returns the highest value in each of these columns, so that no spike is lost. A gap has no point.
@@ -105,10 +102,25 @@ impl Window {
     }
 }
 
+/// Returns the slots from the first value of a series to the right end of its chart.
+fn shown_slots(series: &Series, now_ms: i64) -> RangeInclusive<i64> {
+    let now = slot_of(now_ms);
+    let slots = series.slots().unwrap_or(now..=now);
+    let last = if (0..=DUE_SLOTS).contains(&(now - slots.end())) { *slots.end() } else { now };
+    *slots.start()..=last
+}
+
+/// Returns the number of slots that each of these charts shows.
+pub(super) fn common_span(plots: &[Plot<'_>], now_ms: i64) -> i64 {
+    let shown = plots.iter().map(|plot| shown_slots(plot.series, now_ms));
+    let longest = shown.map(|slots| slots.end() - slots.start()).max().unwrap_or(0);
+    SPANS.into_iter().find(|span| longest < *span).unwrap_or(SLOTS)
+}
+
 impl Plot<'_> {
-    pub(super) fn draw(&self, model: &Model, frame: Frame, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    pub(super) fn draw(&self, model: &Model, span: i64, frame: Frame, theme: &Theme, area: Rect, buf: &mut Buffer) {
         let inner = frame.draw(&format!("{}  {}", self.title, self.value), "", theme, area, buf);
-        let window = Window::of(self.series, model.cluster.now);
+        let window = Window::of(self.series, model.cluster.now, span);
         let highest = (window.first..window.first + window.count).filter_map(|slot| self.series.get(slot));
         let top = self.unit.axis_top(highest.fold(0.0, f64::max));
 
@@ -195,7 +207,7 @@ mod tests {
         (0..SLOTS).filter(|slot| !(60..90).contains(slot)).for_each(|slot| series.set(slot, 1.0));
         series.set(7, 9.0);
 
-        let window = Window::of(&series, (SLOTS - 1) * SLOT_MS);
+        let window = Window::of(&series, (SLOTS - 1) * SLOT_MS, SLOTS);
         assert_eq!(window.points(&series, 4), [(0.0, 9.0), (1.0, 1.0), (3.0, 1.0)]);
     }
 }

@@ -5,7 +5,7 @@ use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::super::model::Model;
 use super::super::trends::{Series, Trend, active_lag, slot_of};
-use super::chart::{Plot, Unit};
+use super::chart::{Plot, Unit, common_span};
 use super::header::rate;
 use super::panel::Frame;
 use super::theme::Theme;
@@ -53,8 +53,9 @@ pub(super) fn draw(model: &Model, subject: &Subject, frame: Frame, theme: &Theme
 
     let gap = u16::from(frame == Frame::Rule);
     let areas = Layout::horizontal(vec![Constraint::Fill(1); plots.len()]).spacing(gap).split(area);
+    let span = common_span(&plots, model.cluster.now);
     for (plot, area) in plots.iter().zip(areas.iter()) {
-        plot.draw(model, frame, theme, *area, buf);
+        plot.draw(model, span, frame, theme, *area, buf);
     }
 }
 

@@ -108,7 +108,6 @@ mod tests {
     use super::super::frame_as_text;
     use super::super::tests::{press, watched};
     use super::*;
-    use crate::load::apply;
     use crate::{Event, Key, update};
     use logbus_client::shortfall::Partial;
     use logbus_ops::load::{BrokerLoad, BrokerLoads, Client, Clients, shortfall};
@@ -117,7 +116,7 @@ mod tests {
     fn with(result: LoadResult, keys: &str) -> Model {
         let mut model = press(watched(), &keys.chars().map(Key::Char).collect::<Vec<_>>());
         let now = model.cluster.now;
-        apply(&mut model, result, now);
+        model.cluster.take_load(result, now);
         model
     }
 

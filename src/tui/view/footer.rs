@@ -94,10 +94,12 @@ fn urgent_key(model: &Model) -> &'static str {
     if model.ui.frozen && search::scope(model).is_none() {
         return "f unfreeze  ";
     }
-    if model.offers.fixes.is_empty() {
+    // Finding the row under the cursor takes time on a large cluster.
+    if model.cluster.problems().iter().all(|problem| problem.next.fix().is_none()) {
         return "";
     }
-    let has_fix = problems::current(model).is_some_and(|problem| model.offers.fixes.contains_key(&problem.id));
+
+    let has_fix = problems::current(model).is_some_and(|problem| problems::has_fix(model, problem));
     if has_fix { "x fix  " } else { "" }
 }
 

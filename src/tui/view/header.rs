@@ -1,7 +1,5 @@
 //! The parts that all screens share: cluster summary, status line, tabs, section rules and warnings about missing data.
 
-use std::collections::BTreeSet;
-
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::Style;
@@ -12,14 +10,14 @@ use super::super::summary::Summary;
 use super::super::text::{shorten, width};
 use super::Live;
 use super::theme::Theme;
-use logbus_findings::{Overall, Subject, UnknownKind};
+use logbus_findings::{Overall, UnknownKind};
+use logbus_model::visible_line;
 use logbus_ops::health::Level;
-use logbus_watch::findings::{health_of, named, no_controller, part_warnings, poll_warnings};
+use logbus_watch::findings::{health_of, part_warnings};
 use logbus_watch::format;
 use logbus_watch::inventory::survey;
 use logbus_watch::parts::Part as Source;
 use logbus_watch::rows::{Health, Sum, Totals};
-use logbus_watch::samples::BrokerStatus;
 use logbus_watch::status::Status;
 
 /// Minimum width at which optional information is shown.
@@ -101,7 +99,7 @@ fn summary_line(model: &Model, live: Live<'_>, theme: &Theme, totals: &Totals) -
         if model.cluster.now > 0 {
             right.push(Segment(1, format::clock(model.cluster.now), Style::new()));
         }
-        right.push(Segment(6, pace(model.cluster.interval.as_millis() as u64), theme.dim()));
+        right.push(Segment(6, pace(model.interval().as_millis() as u64), theme.dim()));
     }
     (left, right)
 }
@@ -118,7 +116,7 @@ fn pace(ms: u64) -> String {
     if ms < 1000 { format!("{ms}ms") } else { format::duration_ms(ms) }
 }
 
-/// Returns the status line. It begins with the overall level.
+/// Returns the status line. It begins with the worst problem, or else with the overall level.
 fn status_line(model: &Model, status: &Status, theme: &Theme, totals: &Totals) -> Vec<Segment> {
     let tally = &totals.tally;
     let has_counts = tally.offline + tally.under_min_isr + tally.under_replicated + totals.groups_behind > 0;
@@ -133,7 +131,7 @@ fn status_line(model: &Model, status: &Status, theme: &Theme, totals: &Totals) -
     };
     let in_sync = |headline: String, style| vec![Segment(0, headline, style), Segment(1, groups.clone(), theme.dim())];
 
-    let mut line = causes(model, status, theme, totals);
+    let mut line = worst_problem(model, status, theme);
     let is_partial = is_only_hidden(&status.overall);
     match status.overall.level {
         Level::Ok if survey::current(&model.cluster).is_some() => {
@@ -154,8 +152,7 @@ fn status_line(model: &Model, status: &Status, theme: &Theme, totals: &Totals) -
     }
 
     if has_counts {
-        // Next to a cause, the counts are shown only if there is space.
-        line.extend(counts(totals, if line.is_empty() { 0 } else { 4 }, theme));
+        line.extend(counts(totals, theme));
     } else if status.overall.unknown.is_empty() {
         line.extend([Segment(1, all, theme.dim()), Segment(2, groups, theme.dim())]);
     }
@@ -169,64 +166,39 @@ fn is_only_hidden(overall: &Overall) -> bool {
     overall.unknown.iter().all(|reason| reason.kind == UnknownKind::Hidden)
 }
 
-/// Names the problems that the counts of partitions and groups do not show.
-fn causes(model: &Model, status: &Status, theme: &Theme, totals: &Totals) -> Vec<Segment> {
-    let mut causes = unreachable_nodes(model);
-    let failed = model.cluster.all_connectors().filter(|connector| connector.has_failed()).count();
-    if failed > 0 {
-        causes.push(format::plural(failed, "failed connector", "failed connectors"));
-    }
-    if !causes.is_empty() {
-        return causes.into_iter().map(|text| Segment(0, text, theme.health(Health::Broken))).collect();
-    }
-
-    let tally = &totals.tally;
-    let Some(worst) = status.findings.first() else { return Vec::new() };
-    let is_about_group = matches!(worst.id.subject, Subject::Group(_));
-    if tally.offline + tally.under_min_isr + tally.under_replicated > 0 || is_about_group && totals.groups_behind > 0 {
-        return Vec::new();
-    }
-    vec![Segment(0, worst.cause.clone(), theme.health(health_of(worst.severity)))]
-}
-
-/// Counts the unhealthy partitions and groups.
-fn counts(totals: &Totals, rank: u8, theme: &Theme) -> [Segment; 4] {
-    let part = |rank: u8, n: usize, words: &str, worst: Health| {
-        let style = if n > 0 { theme.health(worst) } else { theme.dim() };
-        Segment(rank, format!("{n} {words}"), style)
-    };
-    let groups = match totals.groups_behind {
-        0 if totals.groups_not_known > 0 => part(rank + 1, totals.groups_not_known, "groups unknown", Health::AtRisk),
-        1 => part(rank + 1, 1, "group behind", Health::AtRisk),
-        n => part(rank + 1, n, "groups behind", Health::AtRisk),
-    };
-
-    [
-        part(rank, totals.tally.under_replicated, "under-replicated", Health::AtRisk),
-        part(rank, totals.tally.offline, "offline", Health::Broken),
-        part(rank + 2, totals.tally.under_min_isr, "under min ISR", Health::Broken),
-        groups,
-    ]
-}
-
-/// Describes the brokers and the controller that are unreachable, and for how long.
-fn unreachable_nodes(model: &Model) -> Vec<String> {
-    let s = &model.cluster.snapshot;
+/// Names the worst problem, and counts the others.
+fn worst_problem(model: &Model, status: &Status, theme: &Theme) -> Vec<Segment> {
+    let broken = |text: String| Segment(0, text, theme.health(Health::Broken));
     if let Some(since) = model.cluster.seen.unreachable_since() {
-        if s.brokers.is_empty() {
-            return vec![since.why.clone()];
+        if model.cluster.snapshot.brokers.is_empty() {
+            return vec![broken(since.why.clone())];
         }
         let shown = "showing the last known state".to_owned();
-        return vec![format!("cluster unreachable {}", format::since(since)), shown];
+        return vec![broken(format!("cluster unreachable {}", format::since(since))), broken(shown)];
     }
-    let mut messages: Vec<String> = s.leaderless.iter().map(no_controller).collect();
-    let silent = s.brokers.iter().filter(|b| b.standing == BrokerStatus::Silent);
-    let ids: BTreeSet<i32> = silent.clone().map(|b| b.id).collect();
-    if let Some(since) = silent.filter_map(|b| b.out.as_ref()).map(|since| since.at).min() {
-        let ms = u64::try_from(model.cluster.now - since).unwrap_or(0).max(1_000);
-        messages.push(format!("{} unreachable for {}", named(&ids), format::duration_ms(ms)));
+
+    let Some((worst, others)) = status.findings.split_first() else { return Vec::new() };
+    let cause = visible_line(&worst.cause).into_owned();
+    let mut line = vec![Segment(0, cause, theme.health(health_of(worst.severity)))];
+    if let Some(next) = others.first() {
+        line.push(Segment(1, format!("+{} more", others.len()), theme.health(health_of(next.severity))));
     }
-    messages
+    line
+}
+
+/// Counts the unhealthy partitions and groups, the worst first. Zeros are left out.
+fn counts(totals: &Totals, theme: &Theme) -> Vec<Segment> {
+    let groups = |n: usize, state: &str| format!("{} {state}", if n == 1 { "group" } else { "groups" });
+    let counts = [
+        (totals.tally.offline, "offline".to_owned(), Health::Broken),
+        (totals.tally.under_min_isr, "under min ISR".to_owned(), Health::Broken),
+        (totals.tally.under_replicated, "under-replicated".to_owned(), Health::AtRisk),
+        (totals.groups_behind, groups(totals.groups_behind, "behind"), Health::AtRisk),
+        (totals.groups_not_known, groups(totals.groups_not_known, "unknown"), Health::AtRisk),
+    ];
+
+    let segment = |((n, words, health), rank)| Segment(rank, format!("{n} {words}"), theme.health(health));
+    counts.into_iter().filter(|(n, ..)| *n > 0).zip(2..).map(segment).collect()
 }
 
 /// Draws the tabs with full titles, short titles or only the active tab's title, whichever fits.
@@ -415,7 +387,7 @@ fn data_warnings(model: &Model) -> Vec<String> {
     if let Some(since) = since.into_iter().min() {
         messages.push(format!("stale since {}: {}", format::clock(since), names.join(", ")));
     }
-    messages.extend(poll_warnings(&model.cluster));
+    messages.extend(model.cluster.summary().status.errors().map(|error| error.text.clone()));
     messages.extend(needs.into_iter().flat_map(|part| part_warnings(&model.cluster, part)));
     messages
 }

@@ -17,11 +17,16 @@ use logbus_watch::rows::TopicRow;
 /// Minimum width at which topics are drawn beside the events instead of above them.
 const TWO_COLUMNS: u16 = 120;
 
+/// The lines that the problems get in any case, and the number of brokers that they leave space for.
+const MIN_ROWS: u16 = 3;
+
 /// The number of rows that each panel has to show.
 #[derive(Clone, Copy)]
 struct Content {
     has_charts: bool,
     brokers: u16,
+    /// Whether any topic is wide enough in the map of replicas for its name.
+    has_labels: bool,
     groups: u16,
     topics: u16,
 }
@@ -38,10 +43,19 @@ impl Heights {
     /// Shares out the lines. The charts shrink first, and take most of what the tables leave.
     fn new(content: Content, frame: Frame, total: u16) -> Heights {
         let table = |rows: u16| rows.max(1).saturating_add(frame.height() + 1);
-        let brokers = content.brokers.min((total / 5).max(3)).saturating_add(frame.height()).min(total);
-        let rest = total - brokers;
-
         let min_charts = charts::min_height(frame);
+        let reserved = if content.has_charts { min_charts + table(1) } else { 0 };
+
+        // The brokers give way to the charts, and get a line for labels only if the groups keep a few rows.
+        let max_brokers = (total / 5).max(MIN_ROWS + 1).min(total.saturating_sub(reserved + frame.height()).max(1));
+        let mut brokers = content.brokers.min(max_brokers).saturating_add(frame.height()).min(total);
+        let shows_all = content.brokers <= max_brokers;
+        let spare = (total - brokers).saturating_sub(reserved.max(table(1)) + content.groups.clamp(1, MIN_ROWS) - 1);
+        if content.has_labels && shows_all && spare > 0 {
+            brokers += 1;
+        }
+
+        let rest = total - brokers;
         let has_charts = content.has_charts && rest >= min_charts + table(1);
         let for_tables = if has_charts { rest - min_charts.max(rest / 4) } else { rest };
 
@@ -68,6 +82,7 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     let content = Content {
         has_charts,
         brokers: cells(model.cluster.summary().brokers.len()),
+        has_labels: broker_map::has_labels(model, frame, area.width),
         groups: cells(group_rows.len()),
         topics: cells(topic_rows.len()),
     };
@@ -95,8 +110,14 @@ fn draw_problems(model: &Model, frame: Frame, has_charts: bool, theme: &Theme, a
         return area;
     }
 
-    let max_lines = (area.height / 2).saturating_sub(frame.height()).max(1);
-    let easy_lines = if has_charts { area.height / 4 } else { max_lines };
+    // The charts matter most during an incident, so the problems leave them their lines.
+    let brokers = cells(model.cluster.summary().brokers.len()).min(MIN_ROWS) + frame.height();
+    let one_group = frame.height() + 2;
+    let below = if has_charts { charts::min_height(frame) + brokers + one_group } else { 0 };
+    let max_height = area.height.saturating_sub(below).max(MIN_ROWS + frame.height()).min(area.height / 2);
+
+    let max_lines = max_height.saturating_sub(frame.height()).max(1);
+    let easy_lines = if has_charts { max_lines.min(area.height / 4) } else { max_lines };
     let list = ProblemList::new(model, theme, area.width.saturating_sub(frame.width()), easy_lines, max_lines);
 
     let (panel, rest) = split_top(area, list.height() + frame.height());
@@ -140,7 +161,7 @@ mod tests {
             [Frame::Box, Frame::Rule].into_iter().flat_map(|frame| [0, 3, u16::MAX].map(|rows| (frame, rows)))
         {
             for total in 0..200 {
-                let content = Content { has_charts: true, brokers: rows, groups: rows, topics: rows };
+                let content = Content { has_charts: true, brokers: rows, has_labels: true, groups: rows, topics: rows };
                 let Heights { charts, brokers, groups } = Heights::new(content, frame, total);
                 assert!(charts + brokers + groups <= total, "{total} lines, {rows} rows");
                 assert!(charts == 0 || charts >= charts::min_height(frame), "{total} lines, {rows} rows");

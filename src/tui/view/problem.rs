@@ -69,7 +69,7 @@ fn lines(Paragraph { role, pieces }: &Paragraph, theme: &Theme, max_width: usize
     let style = match role {
         Role::Cause(severity) => theme.health(health_of(*severity)),
         Role::Evidence => theme.dim(),
-        Role::Effect | Role::Record | Role::Next => Style::new(),
+        Role::Effect | Role::Record | Role::Next | Role::Since => Style::new(),
     };
     let pieces = Vec::from_iter(pieces.iter().map(|piece| visible_line(piece).into_owned()));
     let labels = [role.label()].into_iter().chain(std::iter::repeat(""));

@@ -5,10 +5,10 @@ use ratatui::layout::Rect;
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
 
-use super::super::diagnosis::with_commas;
+use super::super::diagnosis::{age, with_commas};
 use super::super::model::Model;
 use super::super::problems;
-use super::super::text::{shorten, wrap};
+use super::super::text::{self, shorten, wrap};
 use super::panel::{Frame, cells};
 use super::theme::Theme;
 use logbus_findings::{Finding, Severity};
@@ -33,7 +33,7 @@ pub(super) enum Detail {
 }
 
 /// Returns the lines of a problem, each with a margin for the cursor.
-pub(super) fn lines(problem: &Finding, detail: Detail, theme: &Theme, width: u16) -> Vec<Line<'static>> {
+pub(super) fn lines(model: &Model, problem: &Finding, detail: Detail, theme: &Theme, width: u16) -> Vec<Line<'static>> {
     let max_width = usize::from(width).saturating_sub(MARGIN);
     let wrapped = |pieces: Vec<String>, style: Style| {
         let pieces = Vec::from_iter(pieces.iter().map(|piece| visible_line(piece).into_owned()));
@@ -41,11 +41,13 @@ pub(super) fn lines(problem: &Finding, detail: Detail, theme: &Theme, width: u16
     };
     let style = theme.health(health_of(problem.severity));
 
+    let age = age(model, problem);
     let mut texts = Vec::new();
     if detail == Detail::OneLine {
-        texts.push((shorten(&problem.to_string(), max_width), style));
+        let age = age.map(|age| format!(" {age}")).unwrap_or_default();
+        texts.push((shorten(&problem.to_string(), max_width.saturating_sub(text::width(&age))) + &age, style));
     } else {
-        texts.extend(wrapped(vec![problem.cause.clone()], style));
+        texts.extend(wrapped([problem.cause.clone()].into_iter().chain(age).collect(), style));
         if detail == Detail::Full {
             texts.extend(wrapped(with_commas(problem.effects.clone()), Style::new()));
         } else if detail == Detail::Brief && !problem.effects.is_empty() {
@@ -86,7 +88,7 @@ impl ProblemList {
                     _ if index == selected => of_selected,
                     _ => of_others,
                 };
-                (index, lines(&all[index], detail, theme, width))
+                (index, lines(model, &all[index], detail, theme, width))
             };
             ProblemList { visible: (first..first + count).map(problem_lines).collect() }
         };
@@ -118,7 +120,7 @@ impl ProblemList {
             title.push_str(&format!(", {} shown; logbus health lists all", self.visible.len()));
         }
         let keys = match selected {
-            Some(index) if model.offers.fixes.contains_key(&all[index].id) => "Enter why  x fix",
+            Some(index) if problems::has_fix(model, &all[index]) => "Enter why  x fix",
             Some(_) => "Enter why",
             None => "",
         };

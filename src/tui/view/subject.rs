@@ -4,7 +4,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::super::model::Model;
-use super::super::problems::of_subject;
+use super::super::problems::{has_fix, of_subject};
 use super::charts;
 use super::panel::{Frame, cells, split_top};
 use super::problems::{self, Detail};
@@ -59,12 +59,13 @@ fn draw_problems(
 
     let width = area.width.saturating_sub(frame.width());
     let shown = &all[..all.len().min(max_lines)];
-    let lay_out = |detail| Vec::from_iter(shown.iter().flat_map(|each| problems::lines(each, detail, theme, width)));
+    let lay_out =
+        |detail| Vec::from_iter(shown.iter().flat_map(|each| problems::lines(model, each, detail, theme, width)));
     let mut attempts = [Detail::Full, Detail::Brief, Detail::WithoutEffects].into_iter().map(lay_out);
     let lines = attempts.find(|lines| lines.len() <= max_lines).unwrap_or_else(|| lay_out(Detail::OneLine));
 
     let (panel, rest) = split_top(area, cells(lines.len()) + frame.height());
-    let keys = if model.offers.fixes.contains_key(&worst.id) { "x fix" } else { "" };
+    let keys = if has_fix(model, worst) { "x fix" } else { "" };
     let title = format::plural(all.len(), "problem", "problems");
     let body = frame.draw_styled(&title, keys, theme.health(health_of(worst.severity)), theme, panel, buf);
     for (line, row) in lines.iter().zip(body.rows()) {

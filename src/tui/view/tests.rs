@@ -360,11 +360,16 @@ fn reports_missing_data() {
     assert!(frame_as_text(&model, 80, 24).contains("\n missing sizes of broker 1: not allowed\n"));
 }
 
+fn is_of_groups(event: &Event) -> bool {
+    let Event::Observed(observation) = event else { return false };
+    matches!(&**observation, Observation::Part(poll) if poll.part == Part::Groups)
+}
+
 /// Returns the poll results at second `t` with only the group that keeps up.
 fn healthy(t: i64) -> Vec<Event> {
     let audit = Groups { groups: groups(t)[..1].to_vec(), told_by: vec![1, 2, 3], caveats: Vec::new() };
     let mut events = at(t);
-    events.insert(events.len() - 1, polled(t, Part::Groups, PartData::Groups(audit)));
+    *events.iter_mut().find(|event| is_of_groups(event)).unwrap() = polled(t, Part::Groups, PartData::Groups(audit));
     events
 }
 
@@ -389,6 +394,29 @@ fn stale_data_is_never_shown_as_healthy() {
 }
 
 #[test]
+fn the_status_line_starts_with_the_worst_problem_in_red() {
+    let model = watched();
+    let area = Rect::new(0, 0, 80, 24);
+    let mut buf = Buffer::empty(area);
+    draw(&model, &Theme::coloured(), area, &mut buf);
+
+    let frame = frame_as_text(&model, 80, 24);
+    let status = frame.lines().nth(1).unwrap();
+    assert!(status.starts_with(" ⚠ broker 3 is fenced") && !status.contains(" 0 "), "{status}");
+    assert_eq!(buf[(1, 1)].fg, ratatui::style::Color::Red);
+}
+
+#[test]
+fn the_charts_stay_during_an_incident_and_have_the_same_span() {
+    for model in [watched(), dark()] {
+        for height in 20..=24 {
+            let frame = frame_as_text(&model, 80, height);
+            assert!(frame.lines().any(|line| line.matches("-5m└").count() == 3), "{frame}");
+        }
+    }
+}
+
+#[test]
 fn reports_a_failed_recording() {
     let model = Model { recording: Some(RecordingState::Running), ..watched() };
     assert!(frame_as_text(&model, 80, 24).contains("● rec"));
@@ -407,7 +435,6 @@ fn every_tab_shows_the_active_filters() {
 
 #[test]
 fn hanging_part_is_marked_stale_while_others_update() {
-    let is_of_groups = |event: &Event| matches!(event, Event::Observed(polled) if matches!(&**polled, Observation::Part(poll) if poll.part == Part::Groups));
     let looks = (0..60).flat_map(|t| healthy(t).into_iter().filter(move |event| t < 20 || !is_of_groups(event)));
     let frame = frame_as_text(&looks.fold(Model::default(), update), 80, 24);
     assert!(frame.contains("\n stale since 02:09:26Z: groups\n"), "{frame}");

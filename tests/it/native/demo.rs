@@ -70,7 +70,7 @@ fn a_closed_pipe_leaves_no_process_and_no_file() {
 }
 
 #[test]
-fn on_a_terminal_the_banner_leads_through_a_skip_and_its_undo() {
+fn on_a_terminal_the_banner_leads_through_a_skip() {
     let home = tempfile::tempdir().unwrap();
     let Some(terminal) = Terminal::of("the demo on a terminal", &demo(home.path())) else { return };
     terminal.wait_for_text("Console: http://127.0.0.1:");
@@ -78,23 +78,8 @@ fn on_a_terminal_the_banner_leads_through_a_skip_and_its_undo() {
     terminal.wait_for_text("The group billing has stopped. Press Enter to see why.");
     terminal.press("Enter");
     terminal.wait_for_text(r#""cents":19,99"#);
-    confirm(&terminal, "x", "would skip 1 record");
-
-    terminal.wait_for_text("Now press u to undo the skip.");
-    let is_undone = wait_until(|| {
-        confirm(&terminal, "u", "undo change 1 (reset the offsets of group billing)");
-
-        // A last order may still be on its way from the producer, and its commit outdates the preview.
-        let outdated = "preview it again";
-        let is_outdated = terminal.wait_for_any_text(&["undid change 1", outdated]).contains(outdated);
-        if is_outdated {
-            terminal.press("Enter");
-            assert!(wait_until(|| !terminal.text().contains(outdated)));
-        }
-        !is_outdated
-    });
-    assert!(is_undone, "{}", terminal.text());
-    terminal.wait_for_text("The undo has brought the problem back.");
+    confirm(&terminal, "x", "would first remove 1 member");
+    terminal.wait_for_text("The incident is over.");
 
     terminal.press("C-c");
     assert!(wait_until(|| leftovers(home.path()).is_empty()), "{:?}", leftovers(home.path()));
@@ -139,7 +124,7 @@ mod incidents {
         let Some(terminal) = Terminal::of("an incident of the demo", &demo(home.path())) else { return };
         terminal.wait_for_text("The group billing has stopped.");
         confirm(&terminal, "x", "would skip 1 record");
-        terminal.wait_for_text("Now press u to undo the skip.");
+        terminal.wait_for_text("The incident is over.");
 
         terminal.type_text(&format!("i{key}"));
         let is_diagnosed = wait_until(|| {
@@ -152,25 +137,19 @@ mod incidents {
 
         confirm(&terminal, "x", fix);
         terminal.wait_for_text("The incident is over.");
-        terminal.wait_for_text("no groups behind");
 
         terminal.press("C-c");
         assert!(wait_until(|| leftovers(home.path()).is_empty()), "{:?}", leftovers(home.path()));
     }
 
     #[test]
-    fn a_crashed_broker_is_diagnosed_and_started_again() {
-        play("b", "Problem › broker-down:3", "logbus cluster start 3");
+    fn a_crashed_broker_is_diagnosed_and_drained() {
+        play("b", "Press x to preview moving", "logbus brokers drain 4");
     }
 
     #[test]
-    fn a_hot_key_is_diagnosed_and_spread() {
-        play("h", "reason=hot-partition", "No command can fix a hot key");
-    }
-
-    #[test]
-    fn an_open_transaction_is_diagnosed_and_ended() {
-        play("t", "id=group-held-back:shipping", "commit its transaction");
+    fn an_open_transaction_is_diagnosed_and_aborted() {
+        play("t", "Press x to abort it", "would terminate the transaction of refunds");
     }
 
     /// The consumer commits only the offsets that advance, so the stuck partition has no recent commit.

@@ -171,7 +171,7 @@ fn skips_only_the_blocking_record_and_only_while_the_group_is_at_it() {
 
     run("groups reset-offsets billing --topic orders:0 --to-offset 3 --execute");
     top.type_text("y");
-    top.wait_for_text("the committed offset of orders-0 has moved from 1 to 3");
+    top.wait_for_text("cannot skip offset 1 of orders-0: group billing is now at offset 3");
     assert_eq!(offsets(), "orders,0,3\norders,1,1\n");
 }
 

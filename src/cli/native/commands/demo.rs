@@ -21,7 +21,7 @@ use self::sandbox::{Sandbox, Stop};
 use crate::error::{CliError, Exit};
 use logbus_cli_common::terminal;
 
-/// Try logbus on three temporary brokers with live traffic
+/// Try logbus on a temporary cluster with live traffic
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -1,7 +1,8 @@
 //! `logbus top`.
 
 mod actions;
-mod fixes;
+#[cfg(test)]
+mod fix_tests;
 pub(super) mod guide;
 mod profiles;
 mod records;
@@ -26,12 +27,14 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
+use crate::thresholds::ThresholdArgs;
 use logbus_actions::partitions::ReassignmentWatcher;
 use logbus_actions::{Context, with_connection_options};
 use logbus_cli_common::terminal;
 use logbus_client::shortfall::Partial;
 use logbus_client::{ClientError, Cluster};
 use logbus_connect::ConnectorRef;
+use logbus_findings::{Next, Unknown};
 use logbus_model::SuggestedCommand;
 use logbus_ops::load::{BrokerLoads, Clients};
 use logbus_ops::quorum::Quorum;
@@ -41,7 +44,6 @@ use logbus_reassignment::PlanProgress;
 use logbus_records::Mask;
 use logbus_settings::Color;
 use logbus_tui::{self as tui, Options, Screen, TopError};
-use logbus_watch::findings::MissingData;
 use logbus_watch::recording::{Player, Recording};
 use logbus_watch::{ClusterSnapshot, ClusterSource, Document};
 
@@ -85,12 +87,14 @@ pub(crate) struct Args {
     /// Refuse every change, on each profile that you switch to
     #[arg(long)]
     read_only: bool,
-    /// Replication throttle per broker, in bytes per second, for a drain that is started from top
+    /// Replication throttle per broker, in bytes per second, for the reassignments that top starts
     #[arg(long, value_name = "RATE", default_value = "50MB", value_parser = execute::parse_rate)]
     throttle: u64,
     /// A line to show below the dashboard
     #[arg(long, hide = true)]
     banner: Vec<String>,
+    #[command(flatten)]
+    thresholds: ThresholdArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -171,9 +175,11 @@ fn parse_size(text: &str) -> Result<(u16, u16), String> {
     parsed.ok_or_else(|| format!("`{text}` is not a size: expected two numbers up to 1000, as in 200x50"))
 }
 
-/// Runs `top` with its default options and a guide, on the cluster that the environment names.
+/// Runs `top` with a guide, on the cluster that the environment names.
 pub(super) fn run_with_guide(guide: Arc<dyn Guide>) -> Result<Exit, CliError> {
-    let matches = Args::augment_args(clap::Command::new("top")).try_get_matches_from(["top"]);
+    // With the default of a minute, nobody would wait for an open transaction to show.
+    let words = ["top", "--transaction=10s"];
+    let matches = Args::augment_args(clap::Command::new("top")).try_get_matches_from(words);
     let args = matches.and_then(|matches| Args::from_arg_matches(&matches));
     args.map_err(|error| CliError::usage(error.to_string()))?.run_with(Some(guide))
 }
@@ -199,6 +205,7 @@ impl Args {
             size: self.size,
             colour: tui::colour_from_env(),
             record: self.record,
+            thresholds: self.thresholds.thresholds(),
         };
         let opens_clients = matches!(self.screen, Tab::Clients);
         if let Some(path) = &self.replay {
@@ -228,12 +235,13 @@ impl Args {
         let mut kept =
             vec![format!("--interval={}ms", options.interval.as_millis()), format!("--throttle={}", self.throttle)];
         kept.extend(self.read_only.then(|| "--read-only".to_owned()));
+        kept.extend(typed_thresholds());
         let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.clients().to_vec());
         let source = if self.once { ClusterSource::for_one_frame(&cluster) } else { ClusterSource::new(&cluster) };
         let source = source.with_connect_clients(connect.unwrap_or_default());
         let mask = Mask::try_from_properties(&properties).map_err(CliError::usage)?;
         let source = source.with_decoder(self.decoding.decoder(&self.connect)?.with_mask(mask));
-        let source = source.with_lag_policy(self.connect.lag_policy()?);
+        let source = source.with_lag_policy(self.connect.lag_policy()?).with_thresholds(options.thresholds);
         let runner = actions::Dialogs::new(context, self.throttle, Arc::clone(&switch), source.decoder());
         let runner = runner.with_banner(self.banner).with_guide(guide);
         let result = match self.output {
@@ -252,7 +260,7 @@ impl Args {
         if drains.is_running() {
             drains.stop();
             let resume = SuggestedCommand::new("partitions reassign resume");
-            note!("The drain's started moves go on, but no further ones start. To resume it:");
+            note!("The started moves go on, but no further ones start. To resume the reassignment:");
             note!("  {}", with_connection_options(&resume, &self.connect.typed_options()));
         }
         switch.restart(&kept)?;
@@ -267,16 +275,36 @@ impl Args {
     }
 }
 
+/// Returns the thresholds on the command line, as options.
+fn typed_thresholds() -> Vec<String> {
+    let thresholds = ThresholdArgs::augment_args(clap::Command::new("top"));
+    let is_threshold = |word: &str| {
+        let name = word.split('=').next().and_then(|option| option.strip_prefix("--"));
+        name.is_some() && thresholds.get_arguments().any(|arg| arg.get_long() == name)
+    };
+
+    let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
+    let mut typed = Vec::new();
+    while let Some(option) = words.find(|word| is_threshold(word)) {
+        let value = if option.contains('=') { None } else { words.next() };
+        typed.push(option);
+        typed.extend(value);
+    }
+    typed
+}
+
 /// Prints what is wrong with a frame's cluster, and returns the exit code that `health` has for that.
 fn report(tui::Outcome { failures, missing }: tui::Outcome) -> Exit {
-    let print =
-        |text: String, next: &str| CliError::failed(text).with_hint(format!("run `{next}` for details")).print();
+    let print = |text: String, next: &Next| {
+        let hint = if next.is_command() { format!("run `{next}` for details") } else { next.to_string() };
+        CliError::failed(text).with_hint(hint).print();
+    };
 
     // A failure that hides data is among the missing data too.
     for failure in failures.iter().filter(|failure| !failure.hides_data()) {
-        print(failure.to_string(), "logbus health");
+        print(failure.to_string(), &SuggestedCommand::new("health").into());
     }
-    for MissingData { text, next } in &missing {
+    for Unknown { text, next, .. } in &missing {
         print(text.clone(), next);
     }
 
@@ -294,6 +322,7 @@ fn replay(path: &Path, at: Option<&str>, output: OutputFormat, options: Options)
     let at = at.map(|text| tui::moment_of(&recording, text)).transpose().map_err(CliError::usage)?;
     if output == OutputFormat::Json {
         let (mut snapshot, (_, until)) = (ClusterSnapshot::default(), recording.span());
+        snapshot.set_thresholds(options.thresholds);
         Player::new(recording).seek(&mut snapshot, at.unwrap_or(until)).map_err(CliError::failed)?;
         Output::json().show("top", &Tabs::new(&snapshot), Vec::new, |_, _| Table::new(&[]))?;
         return Ok(Exit::Done);

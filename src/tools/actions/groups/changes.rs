@@ -76,6 +76,8 @@ pub struct OffsetChanges {
     pub(super) warnings: Vec<Warning>,
     /// Whether to change them although a consumer that is not a member seems to commit them.
     pub(super) is_forced: bool,
+    /// Whether the group's members are removed first.
+    pub(super) evicts: bool,
 }
 
 impl OffsetChanges {
@@ -173,6 +175,10 @@ impl OffsetChanges {
         let (inactive, not_committing) =
             tokio::join!(check_inactive(&context.cluster, &self.group), self.check_not_committing(context));
         match inactive {
+            Err(OpsError::Blocked { details: members, .. }) if self.evicts => {
+                let members = plural(members.len(), "member");
+                report.lines.push(format!("would first remove {members}; running consumers rejoin at their next poll"));
+            }
             Err(error @ OpsError::Blocked { .. }) => report.blocked = Some(error.into()),
             other => other?,
         }

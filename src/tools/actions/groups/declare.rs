@@ -74,6 +74,7 @@ impl Action for DeclareGroups {
         if self.declaration.is_some() && !(1..=MAX_PATTERN_BYTES).contains(&self.pattern.len()) {
             return Err(ActionError::usage(format!("the name of a group must have 1 to {MAX_PATTERN_BYTES} bytes")));
         }
+        self.declaration.map_or(Ok(()), Declaration::validate).map_err(ActionError::usage)?;
         self.check_pattern_is_granted(cluster)?;
 
         let stored = declarations::read(cluster).await.map_err(with_acl_hint)?;

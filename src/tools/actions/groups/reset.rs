@@ -30,8 +30,8 @@ pub struct ResetOffsets {
     pub evict: bool,
     /// The undo file. The default is a new file in the undo directory.
     pub undo_file: Option<PathBuf>,
-    /// The committed offset that the selected partitions must still have, if the target was chosen from it.
-    pub expected_offset: Option<i64>,
+    /// The one record that the reset skips. The group's next record must still be this one.
+    pub skipped_offset: Option<i64>,
     /// The cluster and the topics from which the new offsets were exported, if their file says so.
     pub origin: Option<Origin>,
     /// Whether the group may be a new one.
@@ -49,24 +49,42 @@ impl ResetOffsets {
             to,
             evict: false,
             undo_file: None,
-            expected_offset: None,
+            skipped_offset: None,
             origin: None,
             creates: false,
             is_forced: false,
         }
     }
 
-    /// Fails if the group has moved away from the expected offset.
-    fn check_expected_offset(&self, plan: &ResetPlan) -> Result<()> {
-        let Some(expected) = self.expected_offset else { return Ok(()) };
-        let Some(moved) = plan.moves.iter().find(|planned| planned.committed != Some(expected)) else { return Ok(()) };
+    /// Creates the reset that moves a group past one record, even while its consumers are running.
+    pub fn skip_record(group: String, (topic, partition): At, offset: i64) -> ResetOffsets {
+        let scope = Scope::Topics(vec![(topic, Some(vec![partition]))]);
+        let reset = ResetOffsets::new(group, scope, ResetTo::Offset(offset.saturating_add(1)));
+        ResetOffsets { evict: true, skipped_offset: Some(offset), ..reset }
+    }
 
-        let change = match moved.committed {
-            Some(offset) => format!("has moved from {expected} to {offset}"),
-            None => "was deleted".to_owned(),
+    /// Fails if a skip would rewind the group, or pass over any record but its own.
+    fn check_skip(&self, changes: &OffsetChanges) -> Result<()> {
+        let (Some(offset), [change]) = (self.skipped_offset, &changes.partitions[..]) else { return Ok(()) };
+        let Restored { topic, partition, committed, new } = &change.offsets;
+        let is_in_log = change.log.as_ref().is_some_and(|log| (*log.start()..*log.end()).contains(&offset));
+
+        let reason = match committed {
+            _ if !is_in_log || *new != offset.checked_add(1) => "the log does not have that record".to_owned(),
+            Some(committed) if *committed <= offset && change.records() == Some(1) => return Ok(()),
+            Some(committed) => format!("group {} is now at offset {committed}", self.group),
+            None => format!("group {} has no committed offset there", self.group),
         };
-        let message = format!("the committed offset of {}-{} {change}", moved.topic, moved.partition);
+        let message = format!("cannot skip offset {offset} of {topic}-{partition}: {reason}");
         Err(ActionError::blocked(message, offsets_hint(&self.group)))
+    }
+
+    const fn active_members(&self) -> ActiveMembers {
+        match (self.evict, self.skipped_offset) {
+            (false, _) => ActiveMembers::Reject,
+            (true, None) => ActiveMembers::Evict,
+            (true, Some(_)) => ActiveMembers::EvictUnlessMoved,
+        }
     }
 
     /// Fails if the offsets were exported from another cluster, or from earlier topics with the same names.
@@ -242,7 +260,6 @@ impl Action for ResetOffsets {
         check_group_name(cluster, group).await?;
         let PlanWithLogs { plan, logs } = self.plan_offsets(cluster).await?;
         self.check_group(&plan)?;
-        self.check_expected_offset(&plan)?;
         self.check_origin(cluster, &plan).await?;
 
         let offsets = |m: &OffsetReset| Restored {
@@ -261,12 +278,15 @@ impl Action for ResetOffsets {
             partitions: partitions.collect(),
             warnings: Vec::new(),
             is_forced: self.is_forced,
+            evicts: self.evict,
         };
-        if purpose.is_detailed()
+        if (purpose.is_detailed() || self.skipped_offset.is_some())
             && let (ResetTo::Offset(_), [change]) = (&self.to, &mut changes.partitions[..])
         {
             change.undelivered = undelivered_before_last(cluster, change).await.unwrap_or(0);
         }
+
+        self.check_skip(&changes)?;
 
         let mut has_hidden_offsets = false;
         if self.scope == Scope::Committed && !matches!(self.to, ResetTo::Each(_)) {
@@ -308,7 +328,7 @@ impl Action for ResetOffsets {
         // A member may have read past its commits, so equal offsets do not mean that the group is reset.
         if report.has_changes || check_inactive(&context.cluster, &self.group).await.is_err() {
             reset.changes.check_not_committing(context).await?;
-            let members = if self.evict { ActiveMembers::Evict } else { ActiveMembers::Reject };
+            let members = self.active_members();
             let changed =
                 offset_reset::apply(&context.cluster, &reset.plan, members, self.undo_file.as_deref()).await?;
             report.lines.extend(self.evict.then(|| match &changed.evicted[..] {
@@ -321,7 +341,8 @@ impl Action for ResetOffsets {
     }
 
     async fn verify(&self, context: &Context, reset: &Reset, _: &Reset) -> Result<bool> {
-        reset.changes.verify(&context.cluster).await
+        // Evicted consumers come back at once, and may already have moved on and left again.
+        Ok(self.evict || reset.changes.verify(&context.cluster).await?)
     }
 }
 

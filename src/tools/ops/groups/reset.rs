@@ -408,7 +408,11 @@ async fn partitions(
 /// rejects the commit.
 pub async fn execute(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
     check_inactive(cluster, &plan.group).await?;
+    commit(cluster, plan).await
+}
 
+/// Commits the new offsets. The coordinator rejects that while the group has members.
+pub(super) async fn commit(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
     let offsets: Vec<(At, i64)> = plan.moves.iter().map(|change| (change.at(), change.new)).collect();
     let codes = cluster.commit_offsets(&plan.group, &offsets).await?;
     Ok(check_all_committed(&offsets, &codes)?)

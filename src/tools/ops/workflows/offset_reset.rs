@@ -5,11 +5,11 @@
 
 use std::path::Path;
 
-use crate::Result;
 use crate::groups::reset::{self, OffsetReset, ResetPlan, ResetTo, Scope};
 use crate::groups::undoable::outcome;
 pub use crate::groups::undoable::{OffsetsChanged, OffsetsError, restore};
-use crate::groups::{execute_evicting, share, undo_file};
+use crate::groups::{Moved, execute_evicting, share, undo_file};
+use crate::{OpsError, Result};
 use logbus_client::{At, Cluster};
 
 /// How a reset treats a group that has members.
@@ -19,6 +19,8 @@ pub enum ActiveMembers {
     Reject,
     /// Remove them from the group first.
     Evict,
+    /// Remove them first, but fail if they have moved an offset of the plan by then.
+    EvictUnlessMoved,
 }
 
 /// Computes the new offsets without changing anything. Waits out leader elections until the client's API timeout.
@@ -50,7 +52,13 @@ pub async fn apply(
 
     let evicted = match members {
         ActiveMembers::Reject => reset::execute(cluster, plan).await.map(|()| Vec::new()),
-        ActiveMembers::Evict => execute_evicting(cluster, plan).await,
+        ActiveMembers::Evict => execute_evicting(cluster, plan, Moved::Overwrite).await,
+        ActiveMembers::EvictUnlessMoved => execute_evicting(cluster, plan, Moved::Refuse).await,
     };
+
+    // The offsets may differ from the undo file because a consumer has moved them, which is nothing to undo.
+    if let Err(cause @ OpsError::Blocked { .. }) = evicted {
+        return Err(OffsetsError { cause, undo_file: undo_file::discard(undo_file) });
+    }
     outcome(cluster, evicted, undo_file).await
 }

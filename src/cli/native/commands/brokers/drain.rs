@@ -5,7 +5,7 @@ use crate::commands::partitions::execute::ExecuteArgs;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal, Reassign};
+use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal};
 
 /// Move all replicas off brokers
 #[derive(Debug, clap::Args)]
@@ -57,11 +57,6 @@ impl DrainArgs {
         self.common.run(self.goal())
     }
 
-    /// Returns the action. `throttle` is the default of `--throttle`.
-    pub(crate) fn action(&self, throttle: u64) -> Reassign {
-        self.common.carrying.throttled_action(self.goal(), throttle)
-    }
-
     fn goal(&self) -> Goal {
         Goal::Drain(distinct(self.brokers.clone()))
     }
@@ -99,11 +94,6 @@ impl RebalanceArgs {
             return Ok(ran.exit);
         }
         leaders::elect(connect, &ran, output)
-    }
-
-    /// Returns the action. `throttle` is the default of `--throttle`.
-    pub(crate) fn action(&self, throttle: u64) -> Reassign {
-        self.common.carrying.throttled_action(self.goal(), throttle)
     }
 
     const fn goal(&self) -> Goal {

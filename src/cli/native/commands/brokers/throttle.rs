@@ -94,7 +94,7 @@ impl Args {
     }
 
     /// Returns the action, or `None` if the command only shows the throttles.
-    pub(crate) fn action(&self) -> Option<ChangeThrottles> {
+    fn action(&self) -> Option<ChangeThrottles> {
         if !self.clear && self.rate.is_none() {
             return None;
         }

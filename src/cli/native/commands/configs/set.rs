@@ -70,10 +70,6 @@ impl SetArgs {
         apply(&self.connect, &self.controllers, &self.output, &self.subject, self.changes(), self.safety)
     }
 
-    pub(crate) fn action(&self) -> AlterConfigs {
-        action(self.subject.resource(), self.changes())
-    }
-
     fn changes(&self) -> Vec<(String, Change)> {
         self.pairs.iter().cloned().map(parse_change).collect()
     }

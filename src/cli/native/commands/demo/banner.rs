@@ -1,10 +1,9 @@
 //! The two lines below the dashboard: what to do next, and the cluster's addresses. Each fits 78 columns.
 
 use super::billing;
-use super::consumers::{ANALYTICS, SHIPPING};
-use super::scenario::{BadRecord, Incident, Scenario, Tour};
-use logbus_findings::group::Reason;
-use logbus_findings::{Evidence, Finding, Kind, Subject};
+use super::consumers::SHIPPING;
+use super::scenario::{BadRecord, Incident, Scenario};
+use logbus_findings::{Finding, Fix, Kind, Severity, Subject};
 use logbus_machine::local_cluster::Node;
 
 /// Returns the line with the addresses of a running broker.
@@ -42,26 +41,16 @@ impl Situation<'_> {
 
         match by_priority.find_map(|incident| Some((incident, self.phase(incident)?))) {
             Some((incident, phase)) => self.advice_on(incident, phase),
-            None if self.scenario.tour == Tour::Undo && self.scenario.latest == Incident::BadRecord => {
-                "The group billing has caught up. Now press u to undo the skip."
-            }
             None => "The incident is over. Press i to cause another one, or q to quit.",
         }
     }
 
     fn advice_on(&self, incident: Incident, phase: Phase) -> &'static str {
-        let is_undone = self.scenario.tour == Tour::SkipAgain;
         let is_first = self.problems.first().is_some_and(|problem| is_effect(incident, problem));
 
         match (incident, phase) {
             (_, Phase::Diagnosed) if !is_first => "There are several problems. Select one, and press Enter to see why.",
 
-            (Incident::BadRecord, Phase::Undiagnosed) if is_undone => {
-                "The group billing is back at the bad record. Its problem returns in seconds."
-            }
-            (Incident::BadRecord, Phase::Diagnosed | Phase::Opened) if is_undone => {
-                "The undo has brought the problem back. Press x to skip the record again."
-            }
             (Incident::BadRecord, Phase::Undiagnosed) => {
                 "The group billing has hit a bad record. top finds it in a few seconds."
             }
@@ -75,24 +64,19 @@ impl Situation<'_> {
 
             (Incident::CrashedBroker, Phase::Undiagnosed) => "A broker has crashed. top reports it in a few seconds.",
             (Incident::CrashedBroker, Phase::Diagnosed) => "A broker is down. Press Enter to see what that affects.",
-            (Incident::CrashedBroker, Phase::Opened) => "Press x to start the broker again, and y to confirm.",
-            (Incident::CrashedBroker, Phase::Ending) => {
-                "The broker is back. Its replicas are catching up and rejoining the ISRs."
+            (Incident::CrashedBroker, Phase::Opened) => {
+                "Press x to preview moving its replicas to other brokers, and y to confirm."
             }
-
-            (Incident::HotKey, Phase::Undiagnosed) => {
-                "Watch the traffic and the lag rise. top names the cause within 30 seconds."
-            }
-            (Incident::HotKey, Phase::Diagnosed) => "The group analytics is falling behind. Press Enter to see why.",
-            (Incident::HotKey, Phase::Opened) => "One partition is hot. Press x to spread the keys, and y to confirm.",
-            (Incident::HotKey, Phase::Ending) => "The keys are spread. The problem ends when analytics has caught up.",
+            (Incident::CrashedBroker, Phase::Ending) => "The replicas are catching up and rejoining the ISRs.",
 
             (Incident::OpenTransaction, Phase::Undiagnosed) => {
                 "Watch the lag of shipping rise. top names the cause within 30 seconds."
             }
-            (Incident::OpenTransaction, Phase::Diagnosed) => "The group shipping is held back. Press Enter to see why.",
+            (Incident::OpenTransaction, Phase::Diagnosed) => {
+                "A transaction holds back shipping. Press Enter to see more."
+            }
             (Incident::OpenTransaction, Phase::Opened) => {
-                "A transaction is still open. Press x to end it, and y to confirm."
+                "A transaction is still open. Press x to abort it, and y to confirm."
             }
             (Incident::OpenTransaction, Phase::Ending) => {
                 "The transaction has ended. The problem ends within 20 seconds."
@@ -104,42 +88,39 @@ impl Situation<'_> {
     fn phase(&self, incident: Incident) -> Option<Phase> {
         if !self.is_happening(incident) {
             // One incident may also affect the groups of the others, which are not ending because of that.
-            let is_shown = self.problems.iter().any(|problem| is_effect(incident, problem));
-            let is_catching_up = incident == Incident::BadRecord && self.scenario.is_catching_up;
-            return ((is_shown || is_catching_up) && incident == self.scenario.latest).then_some(Phase::Ending);
+            let is_shown = self.problems.iter().any(|problem| is_effect(incident, problem) && !is_drained(problem));
+            return (is_shown && incident == self.scenario.latest).then_some(Phase::Ending);
         }
 
-        if self.opened.is_some_and(|problem| is_diagnosis(incident, problem)) {
-            return Some(Phase::Opened);
+        if !self.problems.iter().any(|problem| is_diagnosis(incident, problem)) {
+            return Some(Phase::Undiagnosed);
         }
-
-        let is_diagnosed = self.problems.iter().any(|problem| is_diagnosis(incident, problem));
-        Some(if is_diagnosed { Phase::Diagnosed } else { Phase::Undiagnosed })
+        let is_opened = self.opened.is_some_and(|problem| is_effect(incident, problem));
+        Some(if is_opened { Phase::Opened } else { Phase::Diagnosed })
     }
 
     fn is_happening(&self, incident: Incident) -> bool {
         match incident {
-            Incident::CrashedBroker => self.has_stopped_broker,
-            Incident::HotKey => self.scenario.has_hot_key,
+            Incident::CrashedBroker => self.has_stopped_broker && !self.problems.iter().any(is_drained),
             Incident::OpenTransaction => self.scenario.has_open_transaction,
             Incident::BadRecord => self.scenario.bad_record != BadRecord::Skipped,
         }
     }
 }
 
-/// Returns whether a problem names the cause of an incident.
+/// Returns whether a problem has the fix that ends an incident.
 fn is_diagnosis(incident: Incident, problem: &Finding) -> bool {
-    let reason = match problem.evidence {
-        Evidence::Group { reason, .. } | Evidence::Late { reason, .. } => reason,
-        _ => None,
-    };
+    matches!(
+        (incident, problem.next.fix()),
+        (Incident::CrashedBroker, Some(Fix::DrainBroker { .. }))
+            | (Incident::OpenTransaction, Some(Fix::AbortTransaction { .. }))
+            | (Incident::BadRecord, Some(Fix::SkipRecord { .. }))
+    )
+}
 
-    match incident {
-        Incident::CrashedBroker => problem.id.kind == Kind::BrokerDown,
-        Incident::HotKey => reason == Some(Reason::HotPartition),
-        Incident::OpenTransaction => matches!(problem.id.kind, Kind::GroupHeldBack | Kind::LongTransaction),
-        Incident::BadRecord => reason == Some(Reason::BlockingRecord),
-    }
+/// Returns whether a problem is only the warning about a stopped broker that has no replicas left.
+fn is_drained(problem: &Finding) -> bool {
+    problem.id.kind == Kind::BrokerDown && problem.severity == Severity::Warn
 }
 
 /// Returns whether a problem is about something that an incident affects.
@@ -147,7 +128,6 @@ fn is_effect(incident: Incident, problem: &Finding) -> bool {
     match (incident, &problem.id.subject) {
         (Incident::CrashedBroker, Subject::Broker(_) | Subject::Cluster)
         | (Incident::OpenTransaction, Subject::Transaction(_)) => true,
-        (Incident::HotKey, Subject::Group(id)) => id == ANALYTICS.id,
         (Incident::OpenTransaction, Subject::Group(id)) => id == SHIPPING.id,
         (Incident::BadRecord, Subject::Group(id)) => id == billing::GROUP,
         _ => false,
@@ -163,23 +143,20 @@ mod tests {
         let problems = Incident::ALL.map(|incident| {
             let subject = match incident {
                 Incident::CrashedBroker => Subject::Broker(3),
-                Incident::HotKey => Subject::Group(ANALYTICS.id.to_owned()),
                 Incident::OpenTransaction => Subject::Group(SHIPPING.id.to_owned()),
                 Incident::BadRecord => Subject::Group(billing::GROUP.to_owned()),
             };
-            Finding::new(Kind::GroupStalled, subject, logbus_findings::Severity::Fail, String::new(), "")
+            Finding::new(Kind::GroupStalled, subject, Severity::Fail, String::new(), "")
         });
 
-        for tour in [Tour::Skip, Tour::SkipAgain] {
-            for (incident, problem) in Incident::ALL.into_iter().zip(&problems) {
-                let scenario = Scenario { tour, ..Scenario::default() };
-                let problems = std::slice::from_ref(problem);
-                let situation = Situation { scenario, has_stopped_broker: false, problems, opened: None };
+        for (incident, problem) in Incident::ALL.into_iter().zip(&problems) {
+            let scenario = Scenario::default();
+            let problems = std::slice::from_ref(problem);
+            let situation = Situation { scenario, has_stopped_broker: false, problems, opened: None };
 
-                for phase in [Phase::Undiagnosed, Phase::Diagnosed, Phase::Opened, Phase::Ending] {
-                    let advice = situation.advice_on(incident, phase);
-                    assert!(advice.len() <= 78, "{advice}");
-                }
+            for phase in [Phase::Undiagnosed, Phase::Diagnosed, Phase::Opened, Phase::Ending] {
+                let advice = situation.advice_on(incident, phase);
+                assert!(advice.len() <= 78, "{advice}");
             }
         }
     }

@@ -1,6 +1,5 @@
 //! The brokers as the session sees them: their addresses, and their processes.
 
-use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -39,20 +38,10 @@ impl Brokers {
 
     /// Sends SIGKILL to a broker.
     pub(super) async fn kill(&self, id: i32) -> Result<(), String> {
-        self.run_cluster_command("kill", id).await
-    }
-
-    /// Starts a broker unless it is running, and waits until it is ready.
-    pub(super) async fn start(&self, id: i32) -> Result<(), String> {
-        self.run_cluster_command("start", id).await
-    }
-
-    async fn run_cluster_command(&self, verb: &str, id: i32) -> Result<(), String> {
-        let failed = |cause: &dyn std::fmt::Display| format!("cannot {verb} broker {id}: {cause}");
+        let failed = |cause: &dyn std::fmt::Display| format!("cannot kill broker {id}: {cause}");
 
         let mut command = Command::new(logbus_platform::process::executable().map_err(|e| failed(&e))?);
-        // If it were killed with the demo's process group, it could leave a broker without its pid file.
-        command.args(["cluster", verb, &id.to_string()]).process_group(0);
+        command.args(["cluster", "kill", &id.to_string()]);
         self.lease.share_with(&mut command).map_err(|e| failed(&e))?;
 
         let finished = logbus_tasks::spawn_blocking(move || command.output()).await;

@@ -4,15 +4,11 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::scenario::SharedScenario;
-use super::traffic::{CLICKS, HOT_KEY, PAYMENTS, Topic};
+use super::traffic::{CLICKS, PAYMENTS, Topic};
 use logbus_client::{Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, Result, StartAt};
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-/// The time that a record with the hot key takes. They arrive several times as fast.
-const TIME_PER_HOT_RECORD: Duration = Duration::from_millis(10);
-
 pub(super) struct Group {
     pub(super) id: &'static str,
     pub(super) members: i32,
@@ -21,8 +17,7 @@ pub(super) struct Group {
     topic: &'static Topic,
 }
 
-/// Each partition has its own member, so more consumers would not help against a hot key.
-pub(super) const ANALYTICS: Group = Group { id: "analytics", members: CLICKS.partitions, limit: "10s", topic: &CLICKS };
+const ANALYTICS: Group = Group { id: "analytics", members: 3, limit: "10s", topic: &CLICKS };
 pub(super) const SHIPPING: Group = Group { id: "shipping", members: 1, limit: "10s", topic: &PAYMENTS };
 pub(super) const GROUPS: [&Group; 2] = [&ANALYTICS, &SHIPPING];
 
@@ -39,40 +34,21 @@ pub(super) async fn skip_history(cluster: &Cluster, group: &Group) -> Result<()>
 }
 
 /// Runs one member of a group.
-pub(super) async fn run(cluster: Cluster, group: &Group, scenario: SharedScenario) {
+pub(super) async fn run(cluster: Cluster, group: &Group) {
     let config = ConsumerConfig {
         group: Some(group.id.to_owned()),
         isolation: Isolation::ReadCommitted,
         reset: Some(StartAt::Earliest),
         auto_commit: Some(Duration::from_secs(1)),
         heartbeat: Duration::from_millis(500),
-        // Small fetches let a slow consumer commit often.
-        max_partition_bytes: 4096,
         ..ConsumerConfig::default()
     };
     let Ok(mut consumer) = Consumer::subscribe(cluster, config, vec![group.topic.name.to_owned()]) else { return };
 
     // It stays the same member after an error. A new one would wait for the session of the old one to expire.
     loop {
-        if process(&mut consumer, &scenario).await.is_err() {
+        if consumer.poll(POLL_TIMEOUT).await.is_err() {
             sleep(RETRY_DELAY).await;
         }
     }
-}
-
-async fn process(consumer: &mut Consumer, scenario: &SharedScenario) -> Result<()> {
-    let mut hot_records = 0;
-    for fetched in consumer.poll(POLL_TIMEOUT).await? {
-        fetched.for_each(|record| {
-            hot_records += u32::from(record.key == Some(HOT_KEY.as_bytes()));
-            true
-        })?;
-    }
-
-    // After the fix, the backlog drains at full speed, however long the user has let it grow.
-    let has_hot_key = scenario.lock().has_hot_key;
-    if has_hot_key {
-        sleep(TIME_PER_HOT_RECORD * hot_records).await;
-    }
-    Ok(())
 }

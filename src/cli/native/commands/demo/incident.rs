@@ -25,7 +25,7 @@ const AFTER_THE_CRASH: [&str; 5] = [
 ];
 
 pub(super) fn play(sandbox: &mut Sandbox) -> Result<(), Stop> {
-    sandbox.start_cluster(&[], Echo::Shown)?;
+    sandbox.start_cluster(None, &[], Echo::Shown)?;
     super::sandbox::print(&format!("$ export LOGBUS_BOOTSTRAP_SERVER={}\n", sandbox.bootstrap().join(",")))?;
     for line in BEFORE_THE_CRASH {
         sandbox.run(line, Echo::Shown)?;

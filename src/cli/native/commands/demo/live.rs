@@ -4,7 +4,12 @@ use super::sandbox::{Echo, Sandbox, Stop};
 use super::traffic::TOPICS;
 use super::{billing, consumers};
 
-const BROKER_CONFIGS: [&str; 3] = [
+/// With three replicas of each partition, a broker can be drained only if there is a fourth.
+const BROKERS: u16 = 4;
+
+const BROKER_CONFIGS: [&str; 4] = [
+    // The consumers would otherwise wait for seconds at the start, and after a skip.
+    "group.initial.rebalance.delay.ms=0",
     // With the default of five minutes, a leader imbalance would long outlast the restart of a broker.
     "leader.imbalance.check.interval.seconds=1",
     // With 50 partitions each, the internal topics would slow down the start, and crowd out the demo's own topics.
@@ -13,8 +18,8 @@ const BROKER_CONFIGS: [&str; 3] = [
 ];
 
 pub(super) fn run(sandbox: &mut Sandbox) -> Result<(), Stop> {
-    note!("Starting three brokers…");
-    sandbox.start_cluster(&BROKER_CONFIGS, Echo::Hidden)?;
+    note!("Starting {BROKERS} brokers…");
+    sandbox.start_cluster(Some(BROKERS), &BROKER_CONFIGS, Echo::Hidden)?;
 
     for topic in TOPICS {
         set_up(sandbox, &format!("topics create {} --partitions {}", topic.name, topic.partitions))?;

@@ -98,9 +98,10 @@ impl Sandbox {
         &self.runtime
     }
 
-    /// Starts three nodes with these configs, each as `KEY=VALUE`. All later commands use them.
-    pub(super) fn start_cluster(&mut self, configs: &[&str], echo: Echo) -> Result<(), Stop> {
+    /// Starts the nodes, three by default, with these configs as `KEY=VALUE`. All later commands use them.
+    pub(super) fn start_cluster(&mut self, count: Option<u16>, configs: &[&str], echo: Echo) -> Result<(), Stop> {
         let mut line = "logbus cluster start".to_owned();
+        line.extend(count.map(|count| format!(" --nodes {count}")));
         for config in configs {
             line.push_str(" --override ");
             line.push_str(config);

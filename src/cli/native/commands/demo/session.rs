@@ -49,7 +49,7 @@ async fn start_applications(brokers: &Brokers, scenario: &SharedScenario) -> Res
         consumers::skip_history(&brokers.client(group.id), group).await?;
         for number in 1..=group.members {
             let client = brokers.client(&format!("{}-{number}", group.id));
-            tasks.spawn(consumers::run(client, group, Arc::clone(scenario)));
+            tasks.spawn(consumers::run(client, group));
         }
     }
 

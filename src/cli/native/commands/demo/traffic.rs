@@ -21,11 +21,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const WAVES: [(f64, f64); 4] = [(283.0, 0.25), (97.0, 0.14), (31.0, 0.08), (7.0, 0.04)];
 const USERS: u64 = 1_000;
 
-pub(super) const HOT_KEY: &str = "crawler";
-const HOT_RECORDS_PER_TICK: u32 = 60;
-
 /// The partition of `orders` that gets the bad records.
-pub(super) const BAD_PARTITION: i32 = 1;
+const BAD_PARTITION: i32 = 1;
 
 /// A topic and what its producer writes.
 pub(super) struct Topic {
@@ -102,7 +99,7 @@ impl Feed {
         while self.time_ms + TICK_MS <= until_ms {
             self.time_ms += TICK_MS;
             self.send_usual_records().await?;
-            self.send_incident_records().await?;
+            self.send_requested_bad_order().await?;
         }
         self.producer.flush().await
     }
@@ -124,39 +121,17 @@ impl Feed {
 
             let key = format!("user-{}", self.number % USERS);
             let value = (self.topic.value)(self.number).to_string();
-            self.send(self.fixed_partition(), &key, &value).await?;
+            self.send(None, &key, &value).await?;
         }
         Ok(())
     }
 
-    /// Returns the partition of the current record, unless its key decides that.
-    ///
-    /// Once a bad order is skipped, its partition gets no more orders. logbus refuses to change an offset that a
-    /// consumer keeps advancing, so the skip could otherwise not be undone.
-    fn fixed_partition(&self) -> Option<i32> {
-        if self.topic.name != ORDERS.name {
-            return None;
-        }
-
-        let is_blocked = self.scenario.lock().bad_record == BadRecord::Blocking;
-        let partitions: &[i32] = if is_blocked { &[0, BAD_PARTITION, 2] } else { &[0, 2] };
-        Some(partitions[self.number as usize % partitions.len()])
-    }
-
-    async fn send_incident_records(&mut self) -> Result<()> {
-        let scenario = *self.scenario.lock();
-
-        if self.topic.name == ORDERS.name && scenario.bad_record == BadRecord::Requested {
+    async fn send_requested_bad_order(&mut self) -> Result<()> {
+        let is_requested = self.scenario.lock().bad_record == BadRecord::Requested;
+        if self.topic.name == ORDERS.name && is_requested {
             self.send_bad_order().await?;
             self.producer.flush().await?;
             self.scenario.lock().bad_record = BadRecord::Blocking;
-        }
-
-        if self.topic.name == CLICKS.name && scenario.has_hot_key {
-            for _ in 0..HOT_RECORDS_PER_TICK {
-                self.number += 1;
-                self.send(None, HOT_KEY, &click(self.number).to_string()).await?;
-            }
         }
         Ok(())
     }

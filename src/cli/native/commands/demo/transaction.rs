@@ -52,14 +52,11 @@ async fn run_producer(cluster: &Cluster, scenario: &SharedScenario) -> Result<()
     }
     producer.flush().await?;
 
-    while scenario.lock().has_open_transaction {
-        if is_aborted(cluster).await {
-            scenario.lock().has_open_transaction = false;
-            return Ok(());
-        }
+    while !is_aborted(cluster).await {
         sleep(POLL_INTERVAL).await;
     }
-    producer.commit_transaction().await
+    scenario.lock().has_open_transaction = false;
+    Ok(())
 }
 
 /// Returns whether the user or the timeout has ended the transaction.

@@ -81,7 +81,7 @@ impl OffsetsArgs {
         )
     }
 
-    pub(crate) fn action(&self) -> DeleteOffsets {
+    fn action(&self) -> DeleteOffsets {
         DeleteOffsets { group: self.group.clone(), topics: self.topics.clone() }
     }
 }

@@ -186,16 +186,6 @@ impl Args {
         self.print(report, &reset)
     }
 
-    /// Returns the action for a caller that is already connected. It does not read `--from-file`.
-    pub(crate) async fn action(&self, cluster: &Cluster) -> Result<ResetOffsets, CliError> {
-        let to = self.to.target(&self.group, None)?;
-        let scope = match self.selected_scope(&to) {
-            Some(scope) => scope,
-            None => self.default_scope(cluster).await?,
-        };
-        Ok(self.reset(scope, to))
-    }
-
     fn reset(&self, scope: Scope, to: ResetTo) -> ResetOffsets {
         ResetOffsets {
             evict: self.evict,
@@ -257,7 +247,11 @@ impl Args {
             for line in &remarks {
                 print_out(&format!("{line}\n"))?;
             }
-            print_out(&summary(&reset.changes, self.execute || self.yes))?;
+            print_out(&summary(
+                &reset.changes,
+                self.execute || self.yes,
+                if self.evict { "--yes" } else { "--execute" },
+            ))?;
         }
         Ok(exit)
     }
@@ -326,12 +320,12 @@ fn note_unused_rows(names: Vec<String>, what: &str) {
     }
 }
 
-fn summary(changes: &OffsetChanges, is_executed: bool) -> String {
+fn summary(changes: &OffsetChanges, is_executed: bool, flag: &str) -> String {
     let effect = changes.effect();
     match is_executed {
         true if changes.skipped_and_replayed() == (0, 0) => format!("done: {effect}.\n"),
         true => format!("done: the group will {effect}.\n"),
         false if changes.changed().next().is_none() => format!("would {effect}.\n"),
-        false => format!("would {effect}. Nothing was changed: add --execute to apply.\n"),
+        false => format!("would {effect}. Nothing was changed: add {flag} to apply.\n"),
     }
 }

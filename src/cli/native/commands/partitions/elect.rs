@@ -50,7 +50,7 @@ impl Args {
         Ok(print_notes(&report))
     }
 
-    pub(crate) fn action(&self) -> Result<ElectLeaders, CliError> {
+    fn action(&self) -> Result<ElectLeaders, CliError> {
         let kind = if self.unclean { ElectionType::Unclean } else { ElectionType::Preferred };
         let selected = self.partitions.iter().map(|text| parse_selection(text)).collect::<Result<_, _>>()?;
         Ok(ElectLeaders(kind, Partitions((!self.all).then_some(selected))))

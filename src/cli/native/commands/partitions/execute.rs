@@ -112,11 +112,6 @@ impl ExecuteArgs {
         }
     }
 
-    /// Like [`ExecuteArgs::action`], with another default for `--throttle`.
-    pub fn throttled_action(&self, goal: Goal, default_throttle: u64) -> Reassign {
-        Reassign { throttle: Some(self.throttle.unwrap_or(default_throttle)), ..self.action(goal) }
-    }
-
     /// Shows the plan for a goal.
     pub fn preview(&self, connect: &ConnectionArgs, output: &Output, goal: Goal) -> Result<Ran, CliError> {
         let is_resume = matches!(goal, Goal::Resume);

@@ -56,7 +56,7 @@ impl SetArgs {
         apply(&self.connect, &self.output, action, self.dry_run)
     }
 
-    pub(crate) fn action(&self) -> AlterQuotas {
+    fn action(&self) -> AlterQuotas {
         let changes = self.limits.iter().map(|(name, value)| (name.clone(), Some(*value))).collect();
         AlterQuotas { entity: self.entity.parts(), changes }
     }
@@ -67,7 +67,7 @@ impl UnsetArgs {
         apply(&self.connect, &self.output, self.action(), self.dry_run)
     }
 
-    pub(crate) fn action(&self) -> AlterQuotas {
+    fn action(&self) -> AlterQuotas {
         let changes = self.names.iter().map(|name| (name.clone(), None)).collect();
         AlterQuotas { entity: self.entity.parts(), changes }
     }

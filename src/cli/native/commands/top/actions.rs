@@ -6,13 +6,13 @@ use parking_lot::Mutex;
 
 use super::guide::Guide;
 use super::profiles::ProfileSwitch;
-use super::{fixes, topics, traffic, undo};
+use super::{topics, traffic, undo};
 use crate::error::CliError;
 use crate::table::{Side, Table};
 use logbus_actions::groups::{DeclareGroups, DeleteGroup, ResetOffsets};
 use logbus_actions::partitions::{CancelReassignments, ChangeThrottles, ElectLeaders, Goal, Partitions, Reassign};
 use logbus_actions::topics::DeleteTopics;
-use logbus_actions::{ActionError, AnyAction, Confirm, Consent, Context, Dialog};
+use logbus_actions::{ActionError, AnyAction, Confirm, Consent, Context, Dialog, fix};
 use logbus_findings::Finding;
 use logbus_lag::Declaration;
 use logbus_model::{TimestampMs, Warning};
@@ -22,8 +22,7 @@ use logbus_records::Decoder;
 use logbus_settings::Color;
 use logbus_text::times::parse_cutoff_time;
 use logbus_tui::operations::{
-    DeclareGroup, DemoStep, Fix, NewTopic, Operation, OperationResult, Plan, Preview, ResetTo, Sheet, SkipRecord,
-    TopicConfig,
+    DeclareGroup, DemoStep, NewTopic, Operation, OperationResult, Plan, Preview, ResetTo, Sheet, TopicConfig,
 };
 use logbus_tui::{Operator, RecordCounts, TrafficRequest};
 use logbus_watch::details::Setting;
@@ -31,7 +30,7 @@ use logbus_watch::details::Setting;
 /// Previews and runs the operations that the user selects in `top`.
 pub(super) struct Dialogs {
     context: Context,
-    /// The replication throttle of a drain, in bytes per second.
+    /// The replication throttle of a new reassignment, in bytes per second.
     throttle: u64,
     /// The changes that this `top` has made and not undone, oldest first.
     changes: Mutex<Vec<Change>>,
@@ -74,7 +73,7 @@ impl Dialogs {
         let action: Box<dyn AnyAction> = match operation.clone() {
             Operation::Undo => return self.preview_undo().await,
             Operation::DemoStep(step) => return Ok(Preview::plain(operation, step.explanation)),
-            Operation::Fix(fix) => fixes::action(&fix.command, &self.context, self.throttle).await?,
+            Operation::Fix { fix, .. } => fix::action(&fix, self.throttle),
 
             Operation::CreateTopic(NewTopic { name, partitions, replication_factor }) => {
                 topics::create(name, partitions, replication_factor)
@@ -83,7 +82,6 @@ impl Dialogs {
             Operation::DeleteTopic(topic) => Box::new(DeleteTopics { names: vec![topic], if_exists: false }),
 
             Operation::ResetOffsets(group, to) => Box::new(reset_offsets(group, to)?),
-            Operation::SkipRecord(skip) => Box::new(skip_record(skip)),
             Operation::DeclareGroup(declaration) => Box::new(declare_group(declaration)?),
             Operation::DeleteGroup(group) => Box::new(DeleteGroup(group)),
 
@@ -167,17 +165,6 @@ impl Operator for Dialogs {
         if report.problems.is_empty() { Ok(text) } else { Err(text) }
     }
 
-    fn fix(&self, problem: &Finding) -> Option<Operation> {
-        if let Some(step) = self.guide.as_ref().and_then(|guide| guide.fix(problem)) {
-            return Some(Operation::DemoStep(step));
-        }
-
-        // A command inside a sentence is right only under the conditions that the sentence states.
-        let command = fixes::command_in(&problem.next)?;
-        let cautions = if command == problem.next { Vec::new() } else { vec![problem.next.clone()] };
-        Some(Operation::Fix(Fix { command: command.to_owned(), cautions }))
-    }
-
     fn incidents(&self) -> Vec<DemoStep> {
         self.guide.as_ref().map(|guide| guide.incidents()).unwrap_or_default()
     }
@@ -220,7 +207,7 @@ impl Operator for Dialogs {
 
     fn select_next_profile(&self) -> Result<(), String> {
         if self.context.watcher.as_ref().is_some_and(|drains| drains.is_running()) {
-            return Err("a drain is running, and top has to remove its throttle".to_owned());
+            return Err("a reassignment is running, and top has to remove its throttle".to_owned());
         }
         self.profiles.select_next()
     }
@@ -238,12 +225,6 @@ fn reset_offsets(group: String, to: ResetTo) -> Result<ResetOffsets, CliError> {
     Ok(ResetOffsets::new(group, Scope::Committed, to))
 }
 
-fn skip_record(skip: SkipRecord) -> ResetOffsets {
-    let scope = Scope::Topics(vec![(skip.topic, Some(vec![skip.partition]))]);
-    let reset = ResetOffsets::new(skip.group, scope, reset::ResetTo::Offset(skip.offset.saturating_add(1)));
-    ResetOffsets { expected_offset: Some(skip.committed), ..reset }
-}
-
 fn declare_group(DeclareGroup { group, role, limit }: DeclareGroup) -> Result<DeclareGroups, CliError> {
     let declaration = role.map(|role| Declaration::parse(role, limit.as_deref()));
     Ok(DeclareGroups {
@@ -257,8 +238,8 @@ fn preview_of(operation: Operation, dialog: Dialog, undoes: Option<u64>) -> Prev
     let mut summary = dialog.report.lines.clone();
     summary.extend(dialog.obstacles().flat_map(lines));
     summary.extend(dialog.report.warnings.iter().map(Warning::line));
-    if let Operation::Fix(fix) = &operation {
-        summary.extend(fix.cautions.iter().map(|text| format!("advice: {text}")));
+    if let Operation::Fix { advice: Some(advice), .. } = &operation {
+        summary.push(format!("advice: {advice}"));
     }
 
     let Dialog { report, command, confirm } = dialog;

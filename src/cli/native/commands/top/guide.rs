@@ -1,4 +1,4 @@
-//! What `logbus demo` adds to `top`: a banner, and the steps that cause and end its incidents.
+//! What `logbus demo` adds to `top`: a banner, and the steps that cause its incidents.
 
 use logbus_client::BoxFuture;
 use logbus_findings::Finding;
@@ -11,9 +11,6 @@ pub(crate) trait Guide: Send + Sync {
 
     /// Returns the menu of incidents.
     fn incidents(&self) -> Vec<DemoStep>;
-
-    /// Returns the step that ends a problem, if that takes a change to a broker's process or to an application.
-    fn fix(&self, problem: &Finding) -> Option<DemoStep>;
 
     /// Runs the step with this key, and returns one line about its outcome.
     fn run(&self, key: char) -> BoxFuture<'_, Result<String, String>>;

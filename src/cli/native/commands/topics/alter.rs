@@ -8,10 +8,10 @@ use crate::confirm::{self, Confirmation};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::Mode;
 use logbus_actions::configs::AlterConfigs;
 use logbus_actions::partitions::Goal;
 use logbus_actions::topics::AddPartitions;
-use logbus_actions::{AnyAction, Mode};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{Change, Resource};
 
@@ -84,20 +84,6 @@ impl Args {
             set::change(&self.connect.context()?, &self.output, &mut actions, set::action(resource, changes), mode)?;
         }
         actions.finish("leave out --dry-run to apply the change")
-    }
-
-    /// Returns the action, or `None` if the command takes two. `throttle` is the default of `--throttle`.
-    pub(crate) fn action(&self, throttle: u64) -> Option<Box<dyn AnyAction>> {
-        if let Some(goal) = self.goal() {
-            return Some(Box::new(self.carrying.throttled_action(goal, throttle)));
-        }
-
-        let changes = self.config_changes();
-        match self.add_partitions() {
-            Some(action) if changes.is_empty() => Some(Box::new(action)),
-            Some(_) => None,
-            None => Some(Box::new(set::action(Resource::topic(&self.topic), changes))),
-        }
     }
 
     fn goal(&self) -> Option<Goal> {

@@ -82,7 +82,7 @@ impl Args {
         Ok(print_notes(&report))
     }
 
-    pub(crate) fn action(&self) -> CreateTopics {
+    fn action(&self) -> CreateTopics {
         let topics = self.names.iter().map(|name| self.new_topic(name)).collect();
         CreateTopics { topics, if_not_exists: self.if_not_exists }
     }

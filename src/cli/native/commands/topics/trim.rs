@@ -59,7 +59,7 @@ impl Args {
         Ok(print_notes(&report))
     }
 
-    pub(crate) fn action(&self) -> TrimTopic {
+    fn action(&self) -> TrimTopic {
         let to = match (self.offset, self.time) {
             (Some(offset), _) => TrimTo::Offset(offset),
             (_, Some(time)) => TrimTo::Time(time),

@@ -65,7 +65,7 @@ impl Args {
         actions.finish_with(&report, "add --execute to abort the transaction")
     }
 
-    pub(crate) fn action(&self) -> Result<AbortTransaction, CliError> {
+    fn action(&self) -> Result<AbortTransaction, CliError> {
         match &self.transactional_id {
             Some(id) => Ok(AbortTransaction::Id(id.clone())),
             None => parse_target(self.transaction.as_deref().unwrap_or_default(), self.start_offset),

@@ -5,7 +5,7 @@ use crate::commands::partitions::limits::LimitArgs;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::partitions::{Goal, Reassign};
+use logbus_actions::partitions::Goal;
 
 /// Continue a reassignment whose process has ended
 #[derive(Debug, clap::Args)]
@@ -24,16 +24,7 @@ pub(crate) struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let args = self.execute_args();
+        let args = ExecuteArgs::new(self.throttle, LimitArgs::excluding(Vec::new()));
         args.run(&self.connect, &self.output, Goal::Resume, self.dry_run.then_some("leave out --dry-run"))
-    }
-
-    /// Returns the action. Without `--throttle`, the plan keeps its own rate.
-    pub(crate) fn action(&self) -> Reassign {
-        self.execute_args().action(Goal::Resume)
-    }
-
-    fn execute_args(&self) -> ExecuteArgs {
-        ExecuteArgs::new(self.throttle, LimitArgs::excluding(Vec::new()))
     }
 }

@@ -32,7 +32,7 @@ impl Args {
         actions.finish("leave out --dry-run to set the throttle")
     }
 
-    pub(crate) const fn action(&self) -> ThrottlePlan {
+    const fn action(&self) -> ThrottlePlan {
         ThrottlePlan { rate: self.rate }
     }
 }
