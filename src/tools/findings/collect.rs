@@ -82,7 +82,7 @@ pub async fn collect(
 
     let (loads, plans, probe, topics) = tokio::join!(
         if_needed(Need::Loads, loads::fetch(cluster, inspection, has_full_disk, &mut memory.followers)),
-        if_needed(Need::Plans, plans::fetch(cluster, &inspection.facts)),
+        if_needed(Need::Plans, plans::fetch(cluster, inspection)),
         if_needed(Need::Probe, probe::fetch(cluster, &inspection.facts, probing)),
         Box::pin(topics::fetch(cluster, inspection, &mut memory.topics)),
     );

@@ -6,13 +6,15 @@ use super::Unread;
 use super::unread::response_within;
 use logbus_client::{ClientError, Cluster, ErrorKind, PLAN_TOPIC, Permission};
 use logbus_ops::configs::{self, Resource};
-use logbus_ops::health::Facts;
+use logbus_ops::health::{Facts, Inspection};
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::reassign::{requests, throttle};
 use logbus_ops::{OpsError, Result};
 use logbus_reassignment::{OpenPlan, Plans, Unread as UnreadPlans, has_throttle_rates};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// The requests wait behind the large responses of other fetchers, so this many partitions add a second.
+const PARTITIONS_PER_SECOND: usize = 2_000;
 
 /// The state of the plans and the throttles.
 #[derive(Debug, Default)]
@@ -30,12 +32,16 @@ pub(crate) struct StoppedPlan {
 }
 
 /// It must follow the inspection, which has listed the topics.
-pub(super) async fn fetch(cluster: &Cluster, facts: &Facts) -> Result<PlanState, Unread> {
+pub(super) async fn fetch(cluster: &Cluster, inspection: &Inspection) -> Result<PlanState, Unread> {
+    let Inspection { facts, metadata, .. } = inspection;
     // The requests would wait for the nodes that do not respond, and other rules report those.
     if !facts.evidence.is_complete() {
         return Err(Unread::Skipped);
     }
-    response_within(cluster.extend_for_latency(TIMEOUT), read(cluster, facts)).await
+
+    let partitions: usize = metadata.topics.values().map(|topic| topic.partitions.len()).sum();
+    let timeout = TIMEOUT + Duration::from_secs((partitions / PARTITIONS_PER_SECOND) as u64);
+    response_within(cluster.extend_for_latency(timeout), read(cluster, facts)).await
 }
 
 async fn read(cluster: &Cluster, facts: &Facts) -> Result<PlanState> {
