@@ -259,8 +259,8 @@ mod tests {
         let partitions = vec![partition(0, Some(1), &[1, 3], &[1]), partition(1, None, &[3], &[3])];
         assert_eq!(
             summaries(&picture(brokers, partitions)),
-            ["broker 3 is unreachable since 12:22:14Z: 2 replicas unavailable, 1 partition offline, 1 group \
-                 stalled > restart broker 3, or restore its network"]
+            ["broker 3 is unreachable since 12:22:14Z: 2 replicas unavailable, 1 partition offline (t-1 with only \
+              one replica), 1 group stalled > start broker 3, or restore its network"]
         );
     }
 
@@ -279,16 +279,16 @@ mod tests {
             [
                 "no active controller since 12:22:14Z: the brokers' partition metadata may be stale > logbus runbook \
                  lost-controller",
-                "broker 2 is unreachable since 12:23:14Z: 1 replica unavailable, 1 partition offline, 1 group \
-                 stalled > restart broker 2, or restore its network",
-                "broker 1 is fenced since 12:22:14Z: 1 replica unavailable > start broker 1, or restart it if it hangs",
+                "broker 2 is unreachable since 12:23:14Z: 1 replica unavailable, 1 partition offline (t-0), 1 group \
+                 stalled > start broker 2, or restore its network",
+                "broker 1 is fenced since 12:22:14Z: 1 replica unavailable > start broker 1",
             ]
         );
         let lacks: Vec<String> =
             Status::of(&snapshot, Surveys::Optional).missing_data().map(|lack| lack.next.to_string()).collect();
         assert_eq!(
             lacks,
-            ["logbus runbook lost-controller", "restart broker 2, or restore its network"],
+            ["logbus runbook lost-controller", "start broker 2, or restore its network"],
             "fenced broker 1 hides no data"
         );
     }

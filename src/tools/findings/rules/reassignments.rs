@@ -63,6 +63,26 @@ fn outcome(moving: &[At], down_targets: &[(&At, i32)]) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use logbus_client::{Partition, Topic};
+    use logbus_model::{ErrorCode, Uuid};
+    use logbus_ops::causes::Cause;
+
+    #[test]
+    fn a_source_that_is_down_is_no_target() {
+        let error = ErrorCode::None;
+        let replicas = vec![3, 1, 2];
+        let partition =
+            Partition { index: 0, leader: 1, leader_epoch: 0, replicas, isr: vec![1], offline: vec![], error };
+        let topic = Topic { name: "t".into(), id: Uuid::ZERO, internal: false, error, partitions: vec![partition] };
+        let moving = [("t".to_owned(), 0)];
+
+        // The move replaces broker 2 with broker 3.
+        let mut inspection = Inspection::default();
+        inspection.metadata.topics.insert("t".into(), topic);
+        inspection.facts.under_replicated.push((moving[0].clone(), vec![2]));
+        inspection.facts.causes = vec![Cause::fenced(2), Cause::fenced(3)];
+        assert_eq!(down_targets(&inspection, &moving), [(&moving[0], 3)]);
+    }
 
     #[test]
     fn moves_only_warn_and_their_cancellation_is_the_fix_only_if_a_target_is_down() {

@@ -35,7 +35,7 @@ pub struct SlowBroker {
     pub produce_p50_ms: Option<i64>,
 }
 
-pub(super) fn evaluate(_: &Input<'_>, collected: &Collected) -> Outcome {
+pub(super) fn evaluate(input: &Input<'_>, collected: &Collected) -> Outcome {
     let facts = &collected.inspection.facts;
     let loads = &collected.loads;
     let responding = responding_brokers(facts);
@@ -44,6 +44,12 @@ pub(super) fn evaluate(_: &Input<'_>, collected: &Collected) -> Outcome {
     let undecided = waiting::add_to(&mut outcome, collected);
     let brokers = outcome.findings.iter().map(|finding| format!("broker {}", finding.id.subject));
     let mut reading = Reading::count(outcome.findings.len(), 0, abbreviated_list(brokers));
+
+    // Once a demoted broker has left an ISR, the finding about its replicas names the cause.
+    let is_explained = |slow: &mut Finding| {
+        input.earlier.iter().any(|earlier| earlier.is_demotion() && earlier.id.subject == slow.id.subject)
+    };
+    outcome.effects.extend(outcome.findings.extract_if(.., is_explained));
 
     match &loads.late_followers {
         Some(Err(Unread::Failed(unknown))) => return outcome.with_reading(reading).lacking([unknown.clone()]),
