@@ -28,13 +28,13 @@ fn rest_the_console_and_top_describe_an_incident_in_the_same_words() {
     assert!(wait_until(|| cause().starts_with("broker 3 is fenced since")), "{}", cause());
     let incident = snapshot(&admin, &id);
     assert_eq!(incident["level"], "fail");
-    assert_eq!(incident["findings"][0]["next"], "start broker 3, or restart it if it hangs");
+    assert_eq!(incident["findings"][0]["next"], "start broker 3");
     assert!(incident["events"].to_string().contains("broker 3 is fenced"), "{incident}");
     let top = logbus(["top", "--once", "--size", "120x40", "-b", cluster.bootstrap()]).output().unwrap();
     let top = String::from_utf8_lossy(&top.stdout).into_owned();
     assert!(top.contains("broker 3 is fenced since"), "{top}");
     let Some(mut tab) = Tab::open("the console", &format!("http://{admin}/")) else { return };
-    for words in [&cause()[1..], "Start broker 3, or restart it if it hangs", "roker 3 fell out of the ISR"] {
+    for words in [&cause()[1..], "Start broker 3", "roker 3 fell out of the ISR"] {
         tab.wait_for_text(words);
     }
 }
