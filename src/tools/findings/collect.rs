@@ -94,6 +94,7 @@ pub async fn collect(
 
     memory.topics.remember_findings(&collected);
     collected.disks = disks::explain(&collected, limits.disk_percent, &mut memory.disks);
+    memory.topics.is_unsettled |= memory.disks.needs_new_configs;
     collected
 }
 

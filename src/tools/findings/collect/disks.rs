@@ -62,6 +62,8 @@ struct Usage {
 pub(super) struct Memory {
     at_ms: i64,
     usage: BTreeMap<(i32, String), BTreeMap<String, Usage>>,
+    /// Whether a size limit was withheld, because its topic had shrunk. It may have a new limit already.
+    pub(super) needs_new_configs: bool,
 }
 
 impl Memory {
@@ -92,7 +94,7 @@ fn fullest_dir(facts: &Facts, broker: i32) -> Option<&LogDirDescription> {
 /// Returns the disks, with the content and the fix of those above `limit`.
 pub(super) fn explain(collected: &Collected, limit: f64, memory: &mut Memory) -> Vec<Disk> {
     let facts = &collected.inspection.facts;
-    let before = std::mem::replace(memory, Memory { at_ms: facts.now_ms, usage: BTreeMap::new() });
+    let before = std::mem::replace(memory, Memory { at_ms: facts.now_ms, ..Memory::default() });
 
     let mut disks = collected.disks.clone();
     for disk in disks.iter_mut().filter(|disk| disk.is_above(limit - WATCH_MARGIN)) {
@@ -111,6 +113,12 @@ pub(super) fn explain(collected: &Collected, limit: f64, memory: &mut Memory) ->
             disk.content.bytes_per_second = growth;
             disk.content.client = main_client(collected, topic);
             disk.fix = relief::choose(collected, disk, dir, limit);
+
+            let has_shrunk = before.usage.get(&key).and_then(|all| all.get(topic)).is_some_and(|old| old.bytes > bytes);
+            if has_shrunk && matches!(disk.fix, Some(Fix::LimitTopicSize { .. })) {
+                disk.fix = None;
+                memory.needs_new_configs = true;
+            }
         }
         memory.usage.insert(key, topics);
     }

@@ -84,7 +84,7 @@ pub(super) struct Memory {
     last: TopicEvidence,
     fetched_at: Option<Instant>,
     /// Whether it shows a problem or an error. It is then fetched in every survey, so that their end is seen at once.
-    is_unsettled: bool,
+    pub(super) is_unsettled: bool,
     retention: retention::Memory,
     producers: producers::Memory,
 }

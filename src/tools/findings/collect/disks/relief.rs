@@ -120,6 +120,11 @@ impl Case<'_> {
             return None;
         }
         let &(_, largest) = self.replicas.first()?;
+        // Such a limit may have just been set, and the files that it has deleted stay for `file.delete.delay.ms`.
+        if config.retention_bytes.is_some_and(|current| current <= largest) {
+            return None;
+        }
+
         let count = self.replicas.len() as i64;
         let share = (self.replicas.iter().map(|(_, bytes)| bytes).sum::<i64>() - self.excess_bytes) / count;
         let whole_mib = |bytes: i64| (bytes / MIB).max(1) * MIB;
@@ -134,14 +139,11 @@ impl Case<'_> {
 
         let limit = limit_with(config.segment_bytes);
         if is_effective(limit, config.segment_bytes) {
-            // With such a limit in place, the next retention check frees the space.
-            let is_lower = config.retention_bytes.is_none_or(|current| limit < current);
-            return is_lower.then_some(Fix::LimitTopicSize { topic, retention_bytes: limit, segment_bytes: None });
+            return Some(Fix::LimitTopicSize { topic, retention_bytes: limit, segment_bytes: None });
         }
 
         // A large segment is deleted only once smaller ones after it hold the limit, and those need free space.
         let limit = whole_mib(limit_with(0).min(self.free_bytes / count / 4));
-        let limit = config.retention_bytes.map_or(limit, |current| current.min(limit));
         let segment_bytes = whole_mib(limit / 4);
         let helps = is_growing && segment_bytes < config.segment_bytes && is_effective(limit, segment_bytes);
         helps.then_some(Fix::LimitTopicSize { topic, retention_bytes: limit, segment_bytes: Some(segment_bytes) })

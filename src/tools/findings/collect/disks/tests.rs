@@ -137,6 +137,18 @@ fn no_records_are_deleted_of_state_or_for_little_space() {
 }
 
 #[test]
+fn no_second_limit_is_offered_while_the_deleted_files_are_still_on_the_disk() {
+    let shrunk = [("logs", 0, 19 * GIB), ("logs", 1, 19 * GIB)];
+    assert_eq!(fix_of(&cluster(&shrunk, 80, &format!("retention.bytes={}", 19 * GIB))), None);
+
+    // A poller may still have the old configs.
+    let mut memory = Memory::default();
+    assert!(explain(&cluster(&LOGS, 80, ""), 85.0, &mut memory)[0].fix.is_some());
+    assert_eq!(explain(&cluster(&shrunk, 80, ""), 85.0, &mut memory)[0].fix, None);
+    assert!(memory.needs_new_configs);
+}
+
+#[test]
 fn stored_surveys_with_and_without_the_content_give_their_finding() {
     let finding = |disk: &str| {
         let survey: Survey = serde_json::from_str(&format!(r#"{{"disks":[{disk}]}}"#)).unwrap();
