@@ -94,11 +94,11 @@ pub fn a_stopped_service_stays_stopped_after_a_reset() -> Outcome {
     Some(compared)
 }
 
-pub fn a_service_with_an_offset_past_the_log_end_warns() -> Outcome {
+pub fn a_service_with_an_offset_past_the_log_end_fails() -> Outcome {
     let (broker, frontends) = start_with(SERVICE);
     TestClient::connect(&broker.bootstrap()).create("t", 1, &[]);
     commit(&broker.bootstrap(), 50);
-    Some(frontends.agree_on(&["warn group-past-end:g"]))
+    Some(frontends.agree_on(&["fail group-past-end:g"]))
 }
 
 pub fn a_member_skips_the_backlog_and_never_commits() -> Outcome {
@@ -275,6 +275,9 @@ pub fn an_acl_hides_a_group() -> Outcome {
     consume_and_leave(&broker.bootstrap(), 2);
     let frontends = Frontends::with(&broker.bootstrap(), SERVICE);
     frontends.agree_on(&["warn group-stopped:g"]);
+    // The pollers would keep that finding while the group is hidden.
+    commit(&broker.bootstrap(), 10);
+    frontends.agree_on(&[]);
 
     frontends.tool("acls add --deny User:ANONYMOUS --group g");
     Some(frontends.agree_on(&["warn groups-hidden"]))

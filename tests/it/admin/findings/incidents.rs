@@ -113,7 +113,7 @@ incidents! {
         HighLag in GROUPS => groups::a_slow_group_is_late_once_its_records_wait_for_longer_than_its_limit,
         GroupStalled in GROUPS => groups::a_stalled_group_fails_however_small_its_lag,
         GroupStopped in GROUPS => groups::a_stopped_service_stays_stopped_after_a_reset,
-        GroupPastEnd in GROUPS => groups::a_service_with_an_offset_past_the_log_end_warns,
+        GroupPastEnd in GROUPS => groups::a_service_with_an_offset_past_the_log_end_fails,
         GroupNoCommits in GROUPS => groups::a_member_skips_the_backlog_and_never_commits,
         GroupUndeclared in GROUPS => groups::a_group_that_read_once_warns_until_it_is_declared,
         GroupRebalancing in GROUPS => groups::a_member_crashes_in_a_loop,
