@@ -212,6 +212,7 @@ impl Rules<'_> {
         match condition {
             _ if !matches!(evidence.duty, Duty::Run { .. }) => None,
             _ if self.seen.offsets.is_err() || condition == Condition::Unsubscribed => None,
+            _ if self.may_never_commit() => None,
             _ if evidence.idle_ms > self.group.expectation.limit_ms && !self.awaits_turn() => Some(Failure::Stuck),
             _ if self.is_late() => Some(Failure::Late),
             _ => None,
@@ -358,12 +359,20 @@ impl Rules<'_> {
         let is_evident = evidence.idle_ms >= self.group.expectation.limit_ms || self.group.is_share || is_unassigned;
 
         match evidence.interval_ms {
-            _ if is_evident => Condition::Stalled,
+            _ if is_evident && !self.may_never_commit() => Condition::Stalled,
             _ if !self.group.has_commits => Condition::NoCommits,
             _ if self.may_be_next_in_turn() => Condition::Pending,
             None if !evidence.is_blocked => Condition::Pending,
             _ => Condition::Stalled,
         }
+    }
+
+    /// Returns whether the members may read without commits by design, as those of a cache do.
+    fn may_never_commit(&self) -> bool {
+        let Group { expectation, has_commits, is_share, .. } = self.group;
+        let is_declared = expectation.role.is_some() || expectation.is_explicit;
+        let is_steady = self.evidence.presence == Presence::Member && self.seen.logged.rebalance_loop.is_none();
+        is_steady && !has_commits && !is_share && !is_declared && !self.seen.is_held
     }
 
     /// Returns whether the partition had a backlog when it stopped, and its consumer may just have finished another.

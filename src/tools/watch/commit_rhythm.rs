@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use super::samples::GroupSample;
 use super::verdict::to_poll;
 use logbus_grants::{Grants, Resource};
-use logbus_lag::{Condition, Expectation, GroupState, Policy, SavedGroup};
+use logbus_lag::{Assessment, Condition, Expectation, GroupState, Policy, SavedGroup};
 use logbus_model::CollectRows as _;
 
 /// A group that is no longer listed is forgotten after this time.
@@ -32,8 +32,8 @@ enum Stage {
     /// It has had one poll, which came before its evidence. This is its state before that poll.
     AwaitsEvidence(Box<GroupState>),
     Polled,
-    /// It belongs to a single run, so its time stands still between polls and after them.
-    Sampled,
+    /// A single run has polled it, with these verdicts. Time without polls is no time without progress.
+    Sampled(Vec<Assessment>),
 }
 
 impl CommitRhythms {
@@ -48,17 +48,20 @@ impl CommitRhythms {
 
     /// Adds the result of a poll.
     pub(super) fn push(&mut self, groups: &[GroupSample], policy: &Policy, at: i64) {
-        groups.iter().for_each(|group| self.push_one(group, policy, at));
+        for group in groups {
+            let expectation = policy.expectation(&group.id);
+            match self.0.get_mut(&group.id) {
+                Some(tracked) => tracked.push(group, expectation, at),
+                None => self.0.entry(group.id.clone()).or_default().push(group, expectation, at),
+            };
+        }
         self.0.retain(|_, group| at - group.last_seen < RETENTION_MS);
     }
 
-    /// Adds a poll of one group.
-    pub(super) fn push_one(&mut self, group: &GroupSample, policy: &Policy, at: i64) {
-        let expectation = policy.expectation(&group.id);
-        match self.0.get_mut(&group.id) {
-            Some(tracked) => tracked.push(group, expectation, at),
-            None => self.0.entry(group.id.clone()).or_default().push(group, expectation, at),
-        }
+    /// Adds a single run's poll of one group, and keeps its verdicts.
+    pub(super) fn push_sampled(&mut self, group: &GroupSample, policy: &Policy, at: i64) {
+        let tracked = self.0.entry(group.id.clone()).or_default();
+        tracked.stage = Stage::Sampled(tracked.push(group, policy.expectation(&group.id), at));
     }
 
     /// Applies the only poll of each new group again, now with its evidence. A first poll decides how old a backlog is.
@@ -72,16 +75,12 @@ impl CommitRhythms {
         }
     }
 
-    /// Evaluates each group as of its last poll from now on. Time without polls is no time without progress.
-    pub(super) fn stop_clock(&mut self) {
-        self.0.values_mut().for_each(|tracked| tracked.stage = Stage::Sampled);
-    }
-
-    /// Returns the time at which to evaluate a group.
-    pub(super) fn time_of(&self, group: &str, now: i64) -> i64 {
-        self.get(group)
-            .filter(|tracked| matches!(tracked.stage, Stage::Sampled))
-            .map_or(now, |tracked| tracked.last_seen)
+    /// Returns the verdicts on a group's partitions, if a single run has polled it.
+    pub(super) fn sampled(&self, group: &GroupSample) -> Option<&[Assessment]> {
+        match &self.get(&group.id)?.stage {
+            Stage::Sampled(verdicts) if verdicts.len() == group.offsets.len() => Some(verdicts),
+            _ => None,
+        }
     }
 
     pub(super) fn get(&self, group: &str) -> Option<&TrackedGroup> {
@@ -110,19 +109,20 @@ impl CommitRhythms {
 }
 
 impl TrackedGroup {
-    fn push(&mut self, group: &GroupSample, expectation: Expectation, at: i64) {
+    fn push(&mut self, group: &GroupSample, expectation: Expectation, at: i64) -> Vec<Assessment> {
         self.last_seen = at;
         self.stage = match self.stage {
             Stage::New => Stage::AwaitsEvidence(Box::new(self.state.clone())),
-            Stage::AwaitsEvidence(_) | Stage::Polled => Stage::Polled,
-            Stage::Sampled => Stage::Sampled,
+            _ => Stage::Polled,
         };
 
-        let is_unknown = group.untold.is_some() || {
-            let verdicts = self.state.observe(&to_poll(group, expectation, at));
-            verdicts.iter().any(|verdict| verdict.condition == Condition::Unknown)
+        let verdicts = match group.untold {
+            Some(_) => Vec::new(),
+            None => self.state.observe(&to_poll(group, expectation, at)),
         };
+        let is_unknown = group.untold.is_some() || verdicts.iter().any(|each| each.condition == Condition::Unknown);
         self.unknown_since = is_unknown.then(|| self.unknown_since.unwrap_or(at));
+        verdicts
     }
 }
 

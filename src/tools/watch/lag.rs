@@ -206,6 +206,7 @@ async fn sample_source(
     if !has_outage(&positions) {
         let influences = run::fetch_influences(cluster, &positions, snapshot).await;
         snapshot.history.group_details.set_influences(influences);
+        snapshot.remember_blocking_records();
     }
     Ok(positions.shortfalls())
 }

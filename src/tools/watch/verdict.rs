@@ -171,10 +171,12 @@ pub(super) fn evaluate(group: &GroupSample, cluster: &ClusterSnapshot, is_truste
 }
 
 pub(super) fn assessments(group: &GroupSample, history: &History, now: i64) -> Vec<Assessment> {
-    let now = history.commit_rhythms().time_of(&group.id, now);
-    let poll = to_poll(group, history.lag_policy.expectation(&group.id), now);
-    let new = GroupState::default();
-    let mut all = history.commit_rhythms().get(&group.id).map_or(&new, |tracked| &tracked.state).assess(&poll);
+    let rhythms = history.commit_rhythms();
+    let assess = || {
+        let poll = to_poll(group, history.lag_policy.expectation(&group.id), now);
+        rhythms.get(&group.id).map_or(&GroupState::default(), |tracked| &tracked.state).assess(&poll)
+    };
+    let mut all = rhythms.sampled(group).map_or_else(assess, <[Assessment]>::to_vec);
 
     for (assessment, offset) in all.iter_mut().zip(&group.offsets) {
         offset.waiting.iter().for_each(|waiting| waiting.complete(assessment));

@@ -83,7 +83,7 @@ fn a_rebalance_loop_is_named_although_the_group_is_empty_and_has_no_offsets() {
     assert!(run(&broker, "lag --sample 0s").out.contains("members rejoined 3 times"));
     let found = check(&run(&broker, "health --sample 10ms -o json"), "groups in a rebalance loop");
     assert_eq!(found["level"], "warn");
-    assert!(found["next"].as_str().unwrap().starts_with("logbus groups reset-offsets g"), "{found}");
+    assert!(found["next"].as_str().unwrap().starts_with("check its log"), "no record is to blame: {found}");
 }
 
 #[test]
@@ -91,14 +91,19 @@ fn a_group_that_keeps_restarting_is_explained_with_the_record_that_it_is_stuck_a
     let broker = with_backlog();
     commit(&broker, 0, 2);
     (0..4).for_each(|_| join_and_leave(&broker));
-    let explained = data(&run(&broker, "explain group g --sample 0s -o json"));
+    // The record is blamed once a commit is overdue.
+    assert_eq!(run(&broker, "groups declare g --service --limit 1s").code, 0);
+    let explain = || data(&run(&broker, "explain group g --sample 0s -o json"));
+    assert!(wait_until(|| explain()["reason"] == "blocking-record"), "{}", explain());
+
+    let explained = explain();
     let rebalances = explained["rebalances"].as_array().unwrap();
     let reasons: Vec<_> =
         rebalances.iter().flat_map(|each| each["left"].as_array().unwrap()).map(|left| &left["reason"]).collect();
     assert!(rebalances.len() == 8 && reasons == ["closed"; 4], "{explained}");
     let stuck = &explained["stuck_partitions"][0];
     assert_eq!((&stuck["offset"], &stuck["value"]), (&2.into(), &"x".into()), "{explained}");
-    assert_eq!(explained["next"], "logbus groups reset-offsets g --topic t:0 --to-offset 3");
+    assert_eq!(explained["next"], "logbus groups reset-offsets g --topic t:0 --to-offset 3 --evict");
     assert!(run(&broker, "explain group g --sample 0s").out.contains("It rebalanced 8 times in"));
 }
 

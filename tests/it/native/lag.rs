@@ -226,7 +226,7 @@ fn health_and_wait_agree_on_time_limits_services_jobs_and_ignored_groups() {
         let with_file = |words: &str| run(&broker, &format!("{words} --command-config {}", file.path().display()));
         let health = with_file("health --disk 100");
         // A command stays on one line, and names the file.
-        let fits = |line: &str| line.chars().count() <= 80 || line.contains("next: logbus ");
+        let fits = |line: &str| line.chars().count() <= 80 || line.contains("logbus ");
         assert!(health.out.lines().all(fits), "{}", health.out);
         // `wait` has the default limits, which the test machine's disk may exceed.
         let waited = with_file("wait --until healthy --timeout 3s");

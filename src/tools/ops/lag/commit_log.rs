@@ -3,7 +3,7 @@
 //! OffsetFetch returns no timestamps, and DescribeGroups returns no generation. The offsets topic has both, so it shows
 //! what a sample of a few seconds cannot. Reading it needs the Read ACL on that topic, and some hosted services hide it.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -29,15 +29,19 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Copy, Debug)]
 pub struct Extent {
     window_ms: i64,
+    /// The time that a read covers if it begins at the first record that the partition has ever had.
+    whole_log_ms: i64,
     max_per_partition: i64,
     max_records: i64,
 }
 
 impl Extent {
     /// The last hour, within a budget that all groups share.
-    pub const HOUR: Extent = Extent { window_ms: HISTORY_MS, max_per_partition: 50_000, max_records: 200_000 };
+    pub const HOUR: Extent =
+        Extent { window_ms: HISTORY_MS, whole_log_ms: HISTORY_MS, max_per_partition: 50_000, max_records: 200_000 };
     /// The latest commits. A group's budget does not depend on the other groups, so neither does its verdict.
-    pub const LATEST: Extent = Extent { window_ms: HISTORY_MS, max_per_partition: 4_000, max_records: i64::MAX };
+    pub const LATEST: Extent =
+        Extent { window_ms: HISTORY_MS, whole_log_ms: ABANDONED_MS, max_per_partition: 4_000, max_records: i64::MAX };
     /// The same for a group whose latest commits have not decided its verdict.
     const DEEP: Extent = Extent { window_ms: ABANDONED_MS, max_per_partition: 20_000, ..Extent::LATEST };
 }
@@ -49,8 +53,6 @@ pub struct Histories {
     pub complete: HashMap<String, GroupHistory>,
     /// The reason why other groups have none.
     pub error: Option<ReadError>,
-    /// The groups whose partition was read from its first offset, so that they have no older records.
-    whole: HashSet<String>,
 }
 
 impl Histories {
@@ -68,16 +70,7 @@ impl Histories {
     /// Extends the histories of some groups to the time after which a group without a consumer is abandoned. A group
     /// keeps its history if that fails.
     pub async fn read_further_back(&mut self, cluster: &Cluster, groups: &[&str]) {
-        let (whole, clipped): (Vec<&str>, Vec<&str>) = groups.iter().partition(|group| self.whole.contains(**group));
-
-        let since = TimestampMs::now() + -Extent::DEEP.window_ms;
-        for group in whole {
-            if let Some(history) = self.complete.get_mut(group) {
-                *history = std::mem::take(history).covering(Some(since.0));
-            }
-        }
-
-        self.complete.extend(Histories::read(cluster, &clipped, Extent::DEEP).await.complete);
+        self.complete.extend(Histories::read(cluster, groups, Extent::DEEP).await.complete);
     }
 }
 
@@ -161,9 +154,6 @@ async fn read_into(
 
     let mut finish = |histories: Option<HashMap<String, GroupHistory>>, scan: &Scan| {
         for (group, history) in histories.into_iter().flatten() {
-            if scan.from == 0 {
-                result.whole.insert(group.clone());
-            }
             result.complete.insert(group, history.covering(scan.covered_from_ms));
         }
     };
@@ -226,7 +216,8 @@ fn offsets_partition(index: i32) -> At {
 
 /// Chooses the offsets to read: those of the whole window, or the newest records if that is too much.
 async fn plan(cluster: &Cluster, partitions: Vec<i32>, extent: Extent) -> Result<BTreeMap<i32, Scan>, ReadError> {
-    let since = TimestampMs::now() + -extent.window_ms;
+    let now = TimestampMs::now();
+    let since = now + -extent.window_ms;
     let list = |at: OffsetAt| {
         let wanted: Vec<_> = partitions.iter().map(|index| (offsets_partition(*index), at)).collect();
         request(cluster, cluster.list_offsets(wanted, Isolation::ReadUncommitted))
@@ -239,7 +230,8 @@ async fn plan(cluster: &Cluster, partitions: Vec<i32>, extent: Extent) -> Result
         let end = ends.get(&at)?.ok()?.offset;
         let first = if first < 0 { end } else { first };
         let from = first.max(end - limit);
-        Some((*index, Scan { from, end, covered_from_ms: (from == first).then_some(since.0) }))
+        let covered_from_ms = now.0 - if from == 0 { extent.whole_log_ms } else { extent.window_ms };
+        Some((*index, Scan { from, end, covered_from_ms: (from == first).then_some(covered_from_ms) }))
     };
     Ok(partitions.iter().filter_map(scan).to_map())
 }

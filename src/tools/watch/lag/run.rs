@@ -64,11 +64,7 @@ impl<'a> Run<'a> {
 
         self.waiting.note_members(&all.groups);
         let waiting = self.gather(&mut all).await?;
-        let (groups, shortfalls) = all.to_part().into_parts();
-        let groups = PartData::Groups(Groups { caveats, ..groups });
-        self.snapshot.apply(Poll { shortfalls, ..Poll::new(Part::Groups, all.at, all.at, Ok(groups)) });
-        self.snapshot.apply(Poll::new(Part::Waiting, all.at, now_ms(), Ok(PartData::Waiting(waiting))));
-        self.snapshot.history.commit_rhythms_mut().stop_clock();
+        self.insert(&all, waiting, caveats);
 
         // During an outage, a quick partial result matters more than consume rates.
         let (Sample::Fixed(limit) | Sample::UntilDecided(limit)) = query.sample;
@@ -130,6 +126,26 @@ impl<'a> Run<'a> {
         Ok(waiting)
     }
 
+    /// Applies the first poll together with its evidence, so that each group is evaluated only once.
+    fn insert(&mut self, all: &Positions, mut waiting: WaitingByGroup, caveats: Vec<Caveat>) {
+        let ClusterSnapshot { snapshot, history, seen, now, .. } = &mut *self.snapshot;
+        *now = now_ms().max(*now);
+
+        let (groups, shortfalls) = all.to_part().into_parts();
+        let groups = PartData::Groups(Groups { caveats, ..groups });
+        let poll = Poll { shortfalls, ..Poll::new(Part::Groups, all.at, *now, Ok(groups)) };
+        seen.record(&poll);
+        seen.record(&Poll::new(Part::Waiting, all.at, *now, Ok(PartData::Waiting(WaitingByGroup::new()))));
+        if let Ok(groups) = poll.answer {
+            snapshot.merge(groups, all.at);
+        }
+
+        for group in &mut snapshot.groups {
+            group.set_waiting(waiting.remove(&group.id).unwrap_or_default());
+            history.commit_rhythms_mut().push_sampled(group, self.query.policy, all.at);
+        }
+    }
+
     /// Applies a poll of some groups. A group without new evidence keeps what still applies of its last.
     fn update(&mut self, sampled: &Positions, mut waiting: WaitingByGroup) {
         let ClusterSnapshot { snapshot, history, now, .. } = &mut *self.snapshot;
@@ -140,7 +156,7 @@ impl<'a> Run<'a> {
             let evidence = waiting.remove(&group.id).unwrap_or_else(|| outdated(&snapshot.groups[slot], &group));
             group.set_waiting(evidence);
 
-            history.commit_rhythms_mut().push_one(&group, self.query.policy, sampled.at);
+            history.commit_rhythms_mut().push_sampled(&group, self.query.policy, sampled.at);
             snapshot.groups[slot] = group;
         }
     }

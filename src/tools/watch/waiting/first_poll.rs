@@ -9,9 +9,11 @@ use crate::poller::now_ms;
 use crate::positions::{FEW_GROUPS, Polled, sample};
 use crate::verdict::to_poll;
 use logbus_client::Cluster;
-use logbus_lag::{ABANDONED_MS, Assessment, Condition, Expectation, GroupState, PROMPT_MS, Policy, Supervision};
+use logbus_lag::{
+    ABANDONED_MS, Assessment, Condition, Expectation, GroupHistory, GroupState, PROMPT_MS, Policy, Supervision,
+};
 use logbus_ops::groups::PartitionLag;
-use logbus_ops::lag::{self, Extent, Histories};
+use logbus_ops::lag::{self, Extent, Histories, Next};
 
 /// A log that holds less than this time of records is short.
 const SHORT_LOG_S: f64 = 600.0;
@@ -64,16 +66,20 @@ impl<'a> Scan<'a> {
         }
 
         let wanted = names(&self.polled(&open));
-        let (histories, ()) =
-            tokio::join!(Histories::read(cluster, &wanted, Extent::LATEST), self.fetch_records(&open));
-        self.histories = histories;
+        let reading = Histories::read(cluster, &wanted, Extent::LATEST);
+        self.histories = if groups.len() <= FEW_GROUPS {
+            tokio::join!(reading, self.fetch_records(&open)).0
+        } else {
+            // The read could time out behind the large requests for the records.
+            self.fetch_records(&open).await;
+            reading.await
+        };
         self.summarize(&open).await;
 
         open.retain(|slot| self.needs_older_commits(*slot));
         let wanted = names(&self.polled(&open));
-        let mut histories = std::mem::take(&mut self.histories);
-        tokio::join!(histories.read_further_back(cluster, &wanted), self.fetch_records(&open));
-        self.histories = histories;
+        self.histories.read_further_back(cluster, &wanted).await;
+        self.fetch_records(&open).await;
         self.summarize(&open).await;
     }
 
@@ -128,6 +134,13 @@ impl<'a> Scan<'a> {
             return false;
         }
 
+        // This spares the evaluation of most other groups.
+        let is_old = |record: &Record| record.next.and_then(Next::written).is_some_and(|ms| now_ms() - ms >= PROMPT_MS);
+        let lacks_age = |row: &PartitionLag, record: &Record| row.lag > Some(0) && record.next.is_none();
+        if rows.iter().zip(&self.records[slot]).any(|(row, record)| is_old(record) || lacks_age(row, record)) {
+            return false;
+        }
+
         let is_prompt = |verdict: &Assessment| {
             verdict.condition == Condition::Ok && verdict.age.is_some_and(|age| age.ms < PROMPT_MS)
         };
@@ -139,7 +152,10 @@ impl<'a> Scan<'a> {
     fn needs_older_commits(&self, slot: usize) -> bool {
         let (group, _) = self.groups[slot];
         let history = self.histories.complete.get(&group.group);
-        let Some(covered_from_ms) = history.and_then(|history| history.covered_from_ms()) else { return false };
+        let Some(covered_from_ms) = history.and_then(GroupHistory::covered_from_ms) else { return false };
+        if now_ms() - covered_from_ms >= ABANDONED_MS {
+            return false;
+        }
 
         let (expectation, verdicts) = self.assess(slot);
         let lacks_role = Supervision::of(expectation, &verdicts).role.is_none();

@@ -47,9 +47,12 @@ fn a_group_is_explained_in_the_words_of_the_command_but_without_its_records() {
     assert_eq!(get(&setup, "topics/orders/acls").1["acls"], json!(null), "the cluster has no authorizer");
     assert_eq!(get(&setup, "group/explanation?id=g").0, 404);
     setup.tool("topics create t");
-    setup.tool_with_input("produce t", "hunter2\n");
+    setup.tool_with_input("produce t", "hunter2\nlater\n");
     setup.tool("groups reset-offsets g --topic t --to-earliest --create --execute");
     (0..4).for_each(|_| join_and_leave(&setup.broker));
+    // The record is blamed once a commit is overdue.
+    setup.tool("groups declare g --service --limit 1s");
+    assert!(wait_until(|| setup.tool("explain group g --sample 0s").contains("hunter2")));
 
     let (_, explained) = get(&setup, "group/explanation?id=g");
     let printed = setup.tool("explain group g --sample 0s").split_whitespace().collect::<Vec<_>>().join(" ");
