@@ -290,13 +290,13 @@ impl<'a> Worst<'a> {
             _ if *status == Status::Ok && *condition != Condition::HeldBack => condition.label().to_owned(),
             Condition::Offline => format!("stalled: {} offline", count(*partitions, "partition")),
             Condition::LeaderUnreachable => format!("stalled: {} unreachable", count(*partitions, "partition")),
-            Condition::Pending => match gap_hint(&example.assessment, example.topic) {
-                Some(hint) => format!("not known yet{places}; {hint}"),
-                None if example.assessment.should_run && example.assessment.idle_ms >= PROMPT_MS => {
-                    format!("{}{places}", describe_standstill(&example.assessment))
-                }
-                None => format!("not known yet{places}"),
-            },
+            Condition::Pending => {
+                let verdict = &example.assessment;
+                let is_still = verdict.should_run && verdict.idle_ms >= PROMPT_MS;
+                let text = if is_still { describe_standstill(verdict) } else { "not known yet".to_owned() };
+                let hint = gap_hint(verdict, example.topic).map(|hint| format!("; {hint}"));
+                format!("{text}{places}{}", hint.unwrap_or_default())
+            }
             _ if condition.status() == Status::Ok => format!("{}{places}", condition.label()),
             Condition::Stalled if !example.assessment.has_members && *status == Status::Fail => {
                 format!("stalled: its consumer makes no progress{places}")

@@ -241,7 +241,11 @@ impl Case<'_> {
     }
 
     fn overdue_ms(&self) -> i64 {
-        rhythm::overdue_ms(self.interval_ms()).min(self.poll.expectation.limit_ms)
+        // The commits of a crash loop show no schedule, and its members do not live until a late one.
+        let Logged { rebalance_loop, commits, .. } = self.seen.logged;
+        let keeps_crashing = rebalance_loop.is_some() && commits.is_some_and(|known| known.failing_after_ms.is_some());
+
+        rhythm::overdue_ms(self.interval_ms().or(keeps_crashing.then_some(0))).min(self.poll.expectation.limit_ms)
     }
 
     fn has_consumer(&self) -> bool {

@@ -348,7 +348,7 @@ fn a_partition_without_a_commit_is_stalled_only_at_its_limit() {
     };
     assert_eq!([verdict(None, true), verdict(None, false)], [Idle, NoCommits]);
     assert_eq!([verdict(Some(200_000), true), verdict(Some(200_000), false)], [Pending, NoCommits]);
-    assert_eq!([verdict(Some(1_000_000), true), verdict(Some(1_000_000), false)], [Stalled, Stalled]);
+    assert_eq!([verdict(Some(1_000_000), true), verdict(Some(1_000_000), false)], [Stalled, NoCommits]);
 }
 
 #[test]

@@ -11,7 +11,9 @@ const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.author
 fn run(broker: &Broker, words: &str) -> String {
     let ran = command_result(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
     assert!(matches!(ran.code, 0 | 4 | 5), "{words}\n{}{}", ran.out, ran.err);
-    ran.out
+
+    // Long lines are wrapped.
+    Vec::from_iter(ran.out.split_whitespace()).join(" ")
 }
 
 /// Creates the service `g`, which waits at offset 5 of the ten records in `t`.

@@ -59,7 +59,8 @@ impl Day {
         match setup.style {
             Style::Subscribe if self.dice.one_in(2) => {
                 // After an eviction, only its declaration distinguishes a service without commits from a script.
-                let name = self.dice.pick(if setup.is_declared { &NAMES[..3] } else { &NAMES[..2] });
+                // One that hangs looks like a cache.
+                let name = self.dice.pick(if setup.is_declared { &NAMES[..3] } else { &NAMES[1..2] });
                 self.take(name);
             }
             Style::Debugging => {

@@ -79,7 +79,7 @@ fn an_undeclared_group_beyond_its_limit_is_a_guess_with_the_command_that_declare
     assert_eq!(finding.cause, "group g has no consumer, and lags by 1m30s on t");
     assert_eq!(
         finding.next.to_string(),
-        "if it is a service, start its consumers; if it is a job, run `logbus groups declare g --job`"
+        "if it is a service, start its consumers; if it is a job, run `logbus groups declare g --job --dry-run`"
     );
     assert_eq!(group_with((Policy::IGNORE_CONFIG, "g"), &[(5, doubtful)]).findings, []);
 }
@@ -99,12 +99,12 @@ fn a_failure_names_the_declaration_that_ends_it() {
     let late = failing(Condition::FallingBehind, Failure::Late);
     let age = Some(Age { ms: 16 * 60_000, source: AgeSource::Arrival });
 
-    assert!(hint(failing(Condition::Stopped, Failure::Stuck)).contains("`logbus groups declare g --job`"));
-    assert!(hint(Assessment { drains_in_s: Some(9e3), ..late }).ends_with("`logbus groups declare g --job`"));
-    assert!(hint(Assessment { age, ..late }).ends_with("`logbus groups declare g --service --limit 2h`"));
+    assert!(hint(failing(Condition::Stopped, Failure::Stuck)).contains("`logbus groups declare g --job --dry-run`"));
+    assert!(hint(Assessment { drains_in_s: Some(9e3), ..late }).ends_with("`logbus groups declare g --job --dry-run`"));
+    assert!(hint(Assessment { age, ..late }).ends_with("`logbus groups declare g --service --limit 2h --dry-run`"));
 
     let with_limit = group_with((Policy::MAX_TIME_CONFIG, "1m"), &[(5, Assessment { drains_in_s: Some(9e3), ..late })]);
-    assert!(with_limit.findings[0].to_string().ends_with("--service --limit 6h`"), "{with_limit:?}");
+    assert!(with_limit.findings[0].to_string().ends_with("--service --limit 6h --dry-run`"), "{with_limit:?}");
 }
 
 #[test]

@@ -213,7 +213,7 @@ fn a_topic_that_was_never_committed_counts_only_if_the_group_commits_no_other_th
         (verdict.condition, verdict.status())
     };
     assert_eq!(beside(Group::Member), (NoCommits, Status::Ok));
-    assert_eq!(beside(Group::Empty), (Stalled, Status::Fail));
+    assert_eq!(beside(Group::Empty), (NoCommits, Status::Warn));
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn a_frequent_job_that_has_just_joined_is_not_stalled() {
 }
 
 #[test]
-fn polls_excuse_only_the_first_join_since_a_commit() {
+fn a_service_that_rejoins_without_a_known_rhythm_is_stalled_at_its_limit() {
     let expectation = Expectation { role: Some(Role::Service), ..Expectation::default() };
     let mut state = GroupState::default();
     let mut observe = |second: i64, group| {
@@ -274,7 +274,8 @@ fn polls_excuse_only_the_first_join_since_a_commit() {
     observe(0, Group::Empty);
     assert_eq!(observe(10, Group::Member), Pending);
     observe(20, Group::Empty);
-    assert_eq!(observe(60, Group::Member), Stalled);
+    assert_eq!(observe(60, Group::Member), Pending, "it may commit rarely");
+    assert_eq!(observe(700, Group::Member), Stalled);
 }
 
 #[test]

@@ -192,7 +192,8 @@ pub fn a_member_crashes_in_a_loop() -> Outcome {
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
     let bootstrap = broker.bootstrap();
     fill(&bootstrap, &[]);
-    consume_and_leave(&bootstrap, 8);
+    // With one record left, none is blamed.
+    consume_and_leave(&bootstrap, 9);
     let frontends = Frontends::with(&bootstrap, SERVICE);
     let _restarts = Traffic::repeat(move || {
         let member = Member::join(&bootstrap, "g", "t");
