@@ -22,7 +22,7 @@ function millis(ms) {
 const UNITS = [
   [/_ms$/, millis],
   [/_percent$/, (value) => `${Math.round(value)}%`],
-  [/(?<=bytes)_per_second$/, byteRate],
+  [/(?<=bytes_per_second)$/, byteRate],
   [/(?<=bytes)$|(?<=^bytes_)/, bytes],
   [/(?<=(^|_)(id|offset|partition|broker))$/, String],
 ];
@@ -47,7 +47,8 @@ function facts(key, value, unit) {
   if (typeof value === "object") {
     const own = "unit" in value ? value.unit : undefined;
     const prefix = key === "" || key === "impact" ? "" : `${key}_`;
-    return Object.entries(value).flatMap(([field, inner]) => facts(prefix + field, inner, own));
+    const fields = Object.entries(value).filter(([, inner]) => key !== "impact" || inner !== 0);
+    return fields.flatMap(([field, inner]) => facts(prefix + field, inner, own));
   }
 
   if (typeof value === "number") {
