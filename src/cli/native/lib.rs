@@ -30,6 +30,7 @@ mod patterns;
 mod progress;
 mod reporter;
 mod route;
+mod thresholds;
 mod usage;
 mod watch;
 mod wrap;

@@ -1,24 +1,11 @@
-//! The result of a health check.
+//! A health check. It shows a reading, and has the level of its rules' findings.
 
 use serde::ser::SerializeMap as _;
 use serde::{Serialize, Serializer};
 
-use crate::CheckId;
+use crate::reading::Reading;
+use crate::{CheckId, Finding, Next, Unknown, UnknownKind};
 use logbus_ops::health::{Level, Unit};
-
-/// Whether a check has all the evidence that it needs. Its level alone does not say so: a check that does not apply is
-/// unknown too, and one that warns may lack the evidence of a failure.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Completeness {
-    /// Nothing is missing.
-    Complete,
-    /// The cluster does not offer what the check needs, or the user did not request it.
-    NotApplicable,
-    /// Nothing has failed, but a group has no verdict yet.
-    Pending,
-    /// An error has left it unanswered, in whole or in part, for this reason.
-    Unanswered(String),
-}
 
 /// The result of one health check.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -26,7 +13,7 @@ pub struct Check {
     /// The check. JSON also has its title, as `check`.
     #[serde(flatten, serialize_with = "serialize_id_and_title")]
     pub id: CheckId,
-    /// The severity.
+    /// The severity of its worst finding. Without one, it is unknown if it lacks evidence or does not apply.
     pub level: Level,
     /// The measured value, or `None` if the cluster does not report it.
     pub value: Option<f64>,
@@ -36,31 +23,53 @@ pub struct Check {
     pub unit: Unit,
     /// The affected resources, or the reason why there is no value.
     pub detail: String,
-    /// The next step, as in [`crate::Finding::next`].
+    /// The next step of its worst finding.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub next: Option<String>,
-    /// Whether it has all the evidence that it needs.
+    pub next: Option<Next>,
+    /// What its rules could not see, if anything.
     #[serde(skip)]
-    pub completeness: Completeness,
+    pub lacks: Option<UnknownKind>,
     /// Whether it warns only because of guesses.
     #[serde(skip)]
     pub is_guess: bool,
 }
 
 impl Check {
-    /// Creates a counting check that an error has left unanswered.
-    pub fn unknown(id: CheckId, why: &str) -> Check {
-        Check {
-            id,
-            level: Level::Unknown,
-            value: None,
-            limit: 0.0,
-            unit: Unit::Count,
-            detail: why.to_owned(),
-            next: None,
-            completeness: Completeness::Unanswered(why.to_owned()),
-            is_guess: false,
+    /// Derives a check. `causes` are the findings and the effects of its rules.
+    pub(crate) fn of(id: CheckId, reading: Reading, causes: &[&Finding], unseen: Option<&Unknown>) -> Check {
+        let Reading { value, limit, unit, detail } = reading;
+        let lacks = unseen.map(|unseen| unseen.kind);
+        let mut check =
+            Check { id, level: Level::Unknown, value, limit, unit, detail, next: None, lacks, is_guess: false };
+
+        if !causes.is_empty() {
+            check.set_causes(causes);
+        } else if let Some(unseen) = unseen {
+            // A value that lacks a part of the cluster would be read as a result.
+            if check.value.take().is_some() || check.detail.is_empty() {
+                check.detail.clone_from(&unseen.text);
+            }
+        } else if value.is_some() {
+            check.level = Level::Ok;
         }
+        check
+    }
+
+    /// Takes the level and the next step of the worst of these, if there is one.
+    pub(crate) fn set_causes(&mut self, causes: &[&Finding]) {
+        let Some(worst) = causes.iter().min_by_key(|finding| (finding.severity, finding.is_guess())) else { return };
+
+        self.level = worst.severity.level();
+        self.is_guess = worst.is_guess();
+        self.next = Some(worst.next.clone());
+        if self.detail.is_empty() {
+            self.detail.clone_from(&worst.cause);
+        }
+    }
+
+    /// Returns whether the cluster does not offer what it needs, or the user did not request it.
+    pub fn is_skipped(&self) -> bool {
+        self.level == Level::Unknown && self.lacks.is_none()
     }
 
     /// Returns whether it makes the cluster unhealthy. With `is_strict`, a warning does too, unless it is a guess.
@@ -71,22 +80,6 @@ impl Check {
     /// Returns the name of the check, such as `under-replicated partitions`.
     pub const fn title(&self) -> &'static str {
         self.id.title()
-    }
-
-    /// Removes the result, for the given reason.
-    pub(crate) fn mark_unknown(&mut self, why: String) {
-        self.level = Level::Unknown;
-        self.value = None;
-        self.completeness = Completeness::Unanswered(why.clone());
-        self.detail = why;
-    }
-
-    /// Makes a check unknown that has passed although some nodes did not respond. It keeps its value.
-    pub(crate) fn mark_incomplete(&mut self) {
-        self.level = Level::Unknown;
-        let known = if self.detail.is_empty() { String::new() } else { format!(": {}", self.detail) };
-        self.detail = format!("based on incomplete data{known}");
-        self.completeness = Completeness::Unanswered("some nodes do not respond".to_owned());
     }
 }
 

@@ -6,8 +6,6 @@
 mod reader;
 pub mod record;
 
-use std::convert::Infallible;
-use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -63,25 +61,6 @@ impl PolicyConfig {
     /// Reads the cluster's declarations, and combines them with the config.
     pub fn load<'a>(&'a self, cluster: &'a Cluster) -> BoxFuture<'a, LoadedPolicy> {
         Box::pin(self.load_after(cluster, Listing::Unknown))
-    }
-
-    /// Runs `work`, which lists all topics through `cluster`, and loads the policy meanwhile. That takes no request if
-    /// the listing lacks the topic. Returns no policy if `work` ends first.
-    pub(crate) async fn load_beside<T>(&self, cluster: &Cluster, work: BoxFuture<'_, T>) -> (T, Option<Policy>) {
-        let listed = cluster.next_topic_listing();
-        let mut policy = None;
-        let load = async {
-            listed.await;
-            policy = Some(self.load_after(cluster, Listing::Cached).await.policy);
-            pending::<Infallible>().await
-        };
-
-        let result = tokio::select! {
-            biased;
-            never = Box::pin(load) => match never {},
-            result = work => result,
-        };
-        (result, policy)
     }
 
     /// Returns the policy with these declarations.

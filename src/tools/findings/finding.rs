@@ -2,17 +2,17 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeMap as _;
+use serde::{Deserialize, Serialize, Serializer};
 
-use crate::cluster::{Replication, replication};
-use crate::diagnosis::{BlockedProducer, SlowBroker, TopicStorage, WrongAddress};
+use crate::cluster::{OfflinePartition, Replication, replication};
+use crate::collect::DiskContent;
 use crate::forecasts::{ExpiringBacklog, FillingDisk};
 use crate::group::{Overlap, Reason};
-use crate::notices::{LostRecords, SetAsideRecords};
-use crate::remote_metadata::MissingMetadata;
-use crate::rewinds::Rewind;
-use crate::uploads::UploadBacklog;
-use crate::{CheckId, FindingId, Kind, Subject};
+use crate::notices::bucket::RemoteObjects;
+use crate::rules::{BlockedProducer, SlowBroker, TopicStorage};
+use crate::rules::{LostRecords, MissingMetadata, Rewind, SetAsideRecords, UploadBacklog, WrongAddress};
+use crate::{CheckId, FindingId, Kind, Next, Subject};
 use logbus_ops::health::{Level, Unit};
 
 /// The severity of a finding, worst first.
@@ -56,11 +56,43 @@ pub struct Finding {
     pub cause: String,
     /// The effects.
     pub effects: Vec<String>,
-    /// The command that ends the problem, as a preview, or else one that shows its cause. If no command helps, this is
-    /// a sentence that says what to change. See [`is_command`].
-    pub next: String,
+    /// The fix that ends the problem, or else what to inspect or change. JSON has its text, and the fix as `fix`.
+    #[serde(flatten, serialize_with = "serialize_next")]
+    pub next: Next,
     /// The measurements behind the text.
     pub evidence: Evidence,
+    /// When it began. The evaluation fills this in if the rule does not know.
+    #[serde(flatten, serialize_with = "serialize_since")]
+    pub since: Option<Since>,
+    /// Whether current evidence shows it. Otherwise it is the last known state of a subject that is not cleared yet.
+    #[serde(skip)]
+    pub is_current: bool,
+    /// The check of the rule that has found it. The evaluation fills this in.
+    #[serde(skip)]
+    pub check: Option<CheckId>,
+}
+
+/// The start of a problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Since {
+    /// The time, in milliseconds since the epoch.
+    pub ms: i64,
+    /// Whether that is only when it was first seen, so that it may have begun earlier.
+    pub or_earlier: bool,
+}
+
+fn serialize_next<S: Serializer>(next: &Next, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut fields = serializer.serialize_map(Some(2))?;
+    fields.serialize_entry("next", next)?;
+    fields.serialize_entry("fix", &next.fix())?;
+    fields.end()
+}
+
+fn serialize_since<S: Serializer>(since: &Option<Since>, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut fields = serializer.serialize_map(Some(2))?;
+    fields.serialize_entry("since", &since.map(|since| logbus_text::times::rfc3339(since.ms)))?;
+    fields.serialize_entry("since_or_earlier", &since.is_none_or(|since| since.or_earlier))?;
+    fields.end()
 }
 
 impl Finding {
@@ -73,21 +105,24 @@ impl Finding {
     }
 
     /// Creates a finding without effects or evidence.
-    pub fn new(kind: Kind, subject: Subject, severity: Severity, cause: String, next: impl Into<String>) -> Finding {
-        let id = FindingId { kind, subject };
-        Finding { id, severity, cause, effects: Vec::new(), next: next.into(), evidence: Evidence::None }
+    pub fn new(kind: Kind, subject: Subject, severity: Severity, cause: String, next: impl Into<Next>) -> Finding {
+        Finding {
+            id: FindingId { kind, subject },
+            severity,
+            cause,
+            effects: Vec::new(),
+            next: next.into(),
+            evidence: Evidence::None,
+            since: None,
+            is_current: true,
+            check: None,
+        }
     }
 
-    /// Returns the health check that it is listed under.
-    pub(crate) const fn check(&self) -> Option<CheckId> {
-        match (self.id.kind, &self.evidence) {
-            (_, Evidence::Broker { state: Outage::Unreachable | Outage::UnreachableFromHere, .. }) => {
-                Some(CheckId::UnreachableBrokers)
-            }
-            (Kind::HighLag | Kind::GroupPastEnd, Evidence::GroupLimit { .. }) => Some(CheckId::Lag),
-            (Kind::GroupRebalancing, Evidence::GroupLimit { .. }) => Some(CheckId::RebalanceLoops),
-            (kind, _) => kind.check(),
-        }
+    /// Sets the time at which the evidence says that it began.
+    #[must_use]
+    pub fn began_at(self, ms: Option<i64>) -> Finding {
+        Finding { since: ms.map(|ms| Since { ms, or_earlier: false }), ..self }
     }
 
     /// Returns whether it is about a broker that is down, and not only unreachable from this machine.
@@ -122,6 +157,32 @@ impl Finding {
         matches!(self.evidence, Evidence::Group { is_presumed: true, .. } | Evidence::Late { is_presumed: true, .. })
     }
 
+    /// Returns whether a group only exceeds a threshold, whatever its verdict. That starts no alert.
+    pub const fn is_threshold(&self) -> bool {
+        matches!(self.evidence, Evidence::GroupLimit { .. })
+    }
+
+    /// Returns whether it comes from a stored alert, and no rule of this process has found it.
+    pub const fn is_restored(&self) -> bool {
+        self.check.is_none()
+    }
+
+    /// Returns the topic and the partition in which a group has this problem.
+    pub fn partition(&self) -> Option<(&str, i32)> {
+        match &self.evidence {
+            Evidence::Group { topic, partition, .. }
+            | Evidence::Late { topic, partition, .. }
+            | Evidence::DeletedUnread { topic, partition, .. } => Some((topic, *partition)),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a group is stuck in that partition before its first commit.
+    pub const fn is_uncommitted(&self) -> bool {
+        matches!(self.id.kind, Kind::GroupStalled | Kind::GroupStopped | Kind::GroupRebalancing)
+            && matches!(self.evidence, Evidence::Group { is_uncommitted: true, .. })
+    }
+
     /// Returns whether the problem makes other data unavailable.
     pub const fn hides_data(&self) -> bool {
         match &self.evidence {
@@ -143,11 +204,6 @@ impl fmt::Display for Finding {
         };
         write!(f, "{}{separator}{}", self.cause, self.effects.join(", "))
     }
-}
-
-/// Returns whether the next step of a finding or a check is a command, and not a sentence of advice.
-pub fn is_command(next: &str) -> bool {
-    next.starts_with("logbus ")
 }
 
 /// The way in which a broker is down.
@@ -189,6 +245,9 @@ pub enum Evidence {
         state: Outage,
         /// The effects.
         impact: Impact,
+        /// The first 100 of its offline partitions.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        offline_partitions: Vec<OfflinePartition>,
         /// The topics that refuse writes because their `min.insync.replicas` needs every replica.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         topics_without_spare_replica: Vec<String>,
@@ -212,6 +271,9 @@ pub enum Evidence {
         used_percent: f64,
         /// The effects.
         impact: Impact,
+        /// What fills it.
+        #[serde(flatten)]
+        content: DiskContent,
     },
     /// The forecast of a full disk.
     FillingDisk(FillingDisk),
@@ -222,7 +284,7 @@ pub enum Evidence {
     /// Remote offsets without a segment.
     RemoteMetadata(MissingMetadata),
     /// Objects in the bucket that a broker reports.
-    RemoteObjects(crate::remote_objects::RemoteObjects),
+    RemoteObjects(RemoteObjects),
     /// Unhealthy partitions.
     Partitions {
         /// The effects.
@@ -299,6 +361,10 @@ pub enum Evidence {
         open_ms: i64,
         /// The number of partitions that it blocks.
         partitions: usize,
+        /// Their topics.
+        topics: Vec<String>,
+        /// The groups that wait behind it.
+        groups: Vec<String>,
     },
     /// A connector.
     Connector {

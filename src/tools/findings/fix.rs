@@ -153,7 +153,8 @@ impl Fix {
                 command("configs set").option("--topic", topic).arg(format!("{name}={value}")).flag("--dry-run")
             }
             Fix::LimitTopicSize { topic, retention_bytes, segment_bytes } => {
-                let set = command("configs set").option("--topic", topic).arg(format!("retention.bytes={retention_bytes}"));
+                let set =
+                    command("configs set").option("--topic", topic).arg(format!("retention.bytes={retention_bytes}"));
                 segment_bytes.iter().fold(set, |set, bytes| set.arg(format!("segment.bytes={bytes}"))).flag("--dry-run")
             }
             Fix::SetClusterConfig { name, value } => {

@@ -2,6 +2,7 @@
 
 mod brokers;
 mod connect;
+mod disks;
 mod frontends;
 mod groups;
 mod incidents;

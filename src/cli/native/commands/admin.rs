@@ -21,6 +21,7 @@ use self::clusters::ClusterArgs;
 use self::queries::QueryArgs;
 use super::broker::{LogFormat, admin_url, bind_registry, log, notify_service_manager};
 use crate::error::{CliError, Exit};
+use crate::thresholds::ThresholdArgs;
 use logbus_admin::access::{AuditFile, AuditSink};
 use logbus_admin::metrics::exporters::{KAFKA_EXPORTER, KMINION};
 use logbus_admin::{AllowedHosts, Daemon, DaemonConfig, McpTools, PublicUrl};
@@ -57,6 +58,8 @@ pub(crate) struct Args {
     log_format: LogFormat,
     #[command(flatten)]
     clusters: ClusterArgs,
+    #[command(flatten)]
+    thresholds: ThresholdArgs,
     /// Address to listen on; other machines need an access option [default: 127.0.0.1:8082]
     #[arg(long, value_name = "HOST:PORT", help_heading = "HTTP")]
     listen: Option<String>,
@@ -136,6 +139,7 @@ impl Args {
         });
         let tls = tls.or(file.tls).map(tls_provider).transpose()?;
         let mut clusters = self.clusters.resolve(file.clusters)?;
+        clusters.iter_mut().for_each(|cluster| cluster.thresholds = self.thresholds.thresholds());
         let registry =
             self.schema_registry_listen.or(file.schema_registry_listen).as_deref().map(Listen::resolve).transpose()?;
         if registry.is_some() && !clusters.iter().any(|cluster| cluster.serves_registry) {

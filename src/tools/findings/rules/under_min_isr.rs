@@ -12,7 +12,11 @@ use logbus_ops::health::Unit;
 pub(super) fn evaluate(input: &Input<'_>) -> Outcome {
     if input.snapshot.survey.as_ref().is_some_and(|survey| survey.offers_no_configs) {
         let limit = input.limits().under_min_isr as f64;
-        return Outcome::default().with_reading(Reading::absent(limit, Unit::Count, "the topic configs cannot be read"));
+        return Outcome::default().with_reading(Reading::absent(
+            limit,
+            Unit::Count,
+            "the topic configs cannot be read",
+        ));
     }
 
     let partitions = &input.snapshot.nodes.partitions;

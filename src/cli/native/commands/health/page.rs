@@ -1,14 +1,15 @@
 //! The report of `logbus health` for people: each cause once with its effects, and the checks in a few lines.
 
-use super::{format_value, table};
+use super::table;
 use crate::follow_up;
 use crate::style::Style;
 use crate::wrap::wrapped;
 use logbus_cli_common::terminal::cell;
-use logbus_findings::group_check::{left_out, undecided};
-use logbus_findings::{Check, CheckId, Completeness, Finding, Report, Severity, is_command};
+use logbus_findings::group::{left_out, undecided};
+use logbus_findings::{Check, CheckId, Finding, Next, Piece, Scope, Severity, UnknownKind};
 use logbus_model::plural;
 use logbus_ops::health::Level;
+use logbus_watch::diagnosis::{Report, Request};
 
 const MAX_FINDINGS: usize = 10;
 /// Guesses have their own limit, so that they never take the place of a problem.
@@ -19,10 +20,28 @@ const MAX_COUNT_CHARS: usize = 45;
 const INDENT: usize = 6;
 
 /// Returns the page. With `wide`, it has a line for every check.
-pub(super) fn render(report: &Report, wide: bool, is_cluster_only: bool) -> String {
-    let checks =
-        if wide { table(&report.checks, Style::Human).render_with(false) } else { checks(report, is_cluster_only) };
-    findings(&report.findings) + &checks
+pub(super) fn render(report: &Report, request: &Request, scope: Option<&Scope>, wide: bool) -> String {
+    let mut text = findings(&report.evaluation.findings);
+    if let Some(scope) = scope {
+        text += &healthy_groups(report, scope);
+    }
+
+    text + &if wide {
+        table(&report.evaluation.checks, Style::Human).render_with(false)
+    } else {
+        checks(report, request)
+    }
+}
+
+/// Shows the verdict on each named group that has no problem, because that is the answer to the user's question.
+fn healthy_groups(report: &Report, scope: &Scope) -> String {
+    let healthy =
+        report.groups.iter().filter(|group| scope.groups.contains(&group.group) && group.level() == Level::Ok);
+    let line = |group: &logbus_findings::GroupVerdict| {
+        let unread = plural(logbus_model::format::grouped(group.lag), "unread record");
+        wrapped("ok    ", &format!("group {}: {}, {unread}", group.group, group.text), INDENT)
+    };
+    healthy.take(MAX_FINDINGS).map(line).collect()
 }
 
 fn findings(findings: &[Finding]) -> String {
@@ -62,119 +81,107 @@ fn entry(finding: &Finding, effects: &[String]) -> String {
     text + &next_step(&finding.next)
 }
 
-/// Returns the lines of a next step. A command stays on one line, so that it can be copied.
-fn next_step(next: &str) -> String {
-    let completed = follow_up::complete(&format!("next: {}", cell(next)));
-    if is_command(next) {
-        return format!("{:INDENT$}{completed}\n", "");
-    }
-
+/// Returns the lines of a next step. Each command has its own, so that it can be copied.
+fn next_step(next: &Next) -> String {
     let mut text = String::new();
-    let mut rest = completed.as_str();
-    while let Some((before, command, after)) = split_at_command(rest) {
-        text += &wrapped(&" ".repeat(INDENT), before.trim(), INDENT);
-        text += &format!("{:INDENT$}{command}\n", "");
-        rest = after.trim_start_matches([';', ',', ' ']);
-    }
-    if !rest.is_empty() {
-        text += &wrapped(&" ".repeat(INDENT), rest, INDENT);
+    let mut label = "next: ";
+
+    for piece in next.pieces() {
+        match (piece, piece.command().map(follow_up::with_options)) {
+            (_, Some(command)) if next.is_command() => text += &format!("{:INDENT$}{label}{command}\n", ""),
+            (_, Some(command)) => text += &format!("{:INDENT$}{label}`{command}`\n", ""),
+            (Piece::Text(advice), None) => {
+                let advice = advice.trim_start_matches([';', ',', ' ']).trim_end();
+                text += &wrapped(&" ".repeat(INDENT), &format!("{label}{}", cell(advice)), INDENT);
+            }
+            (_, None) => {}
+        }
+        label = "";
     }
     text
 }
 
-/// Splits a sentence around its first command, which keeps its backticks. A quoted name may contain more of them.
-fn split_at_command(sentence: &str) -> Option<(&str, &str, &str)> {
-    let (before, rest) = sentence.split_at(sentence.find("`logbus ")?);
+fn checks(report: &Report, request: &Request) -> String {
+    let all = &report.evaluation.checks;
+    let mut text = unanswered(report) + &skipped(all, request);
 
-    let mut is_quoted = false;
-    let mut is_escaped = false;
-    let (end, _) = rest.char_indices().skip(1).find(|&(_, c)| {
-        is_quoted ^= c == '\'' && !is_escaped;
-        is_escaped = c == '\\' && !is_quoted && !is_escaped;
-        c == '`' && !is_quoted
-    })?;
+    let passing = Vec::from_iter(all.iter().filter(|check| check.level == Level::Ok));
+    if let Some(probe) = passing.iter().find(|check| check.id == CheckId::Probe) {
+        text += &wrapped("ok    ", &format!("wrote and read a record: {}", probe.detail), INDENT);
+    }
+    if !passing.is_empty() {
+        let left_out = left_out(&report.groups).map(|groups| format!(", {groups}")).unwrap_or_default();
+        let summary = format!("{} passed{left_out}; -o wide lists every check", plural(passing.len(), "check"));
+        text += &wrapped("ok    ", &summary, INDENT);
+    }
+    text
+}
 
-    let (command, after) = rest.split_at(end + 1);
-    Some((before, command, after))
+/// Returns a line for each reason why checks have no result. Those that fail or warn are among the findings.
+fn unanswered(report: &Report) -> String {
+    let checks = &report.evaluation.checks;
+    let open = Vec::from_iter(checks.iter().filter(|check| check.level == Level::Unknown && !check.is_skipped()));
+    if !open.is_empty() && !report.evidence.is_complete() {
+        return format!("?     {} without a result while nodes do not respond\n", plural(open.len(), "check"));
+    }
+
+    let mut by_reason: Vec<Vec<&Check>> = Vec::new();
+    for check in open {
+        match by_reason.iter_mut().find(|alike| alike[0].detail == check.detail) {
+            Some(alike) => alike.push(check),
+            None => by_reason.push(vec![check]),
+        }
+    }
+
+    let mut text = String::new();
+    for alike in by_reason {
+        let name = match alike[..] {
+            [check] => check.title().to_owned(),
+            _ if alike[0].lacks == Some(UnknownKind::Hidden) => CheckId::Hidden.title().to_owned(),
+            _ => format!("{} without a result", plural(alike.len(), "check")),
+        };
+        text += &wrapped("?     ", &format!("{name}: {}", alike[0].detail), INDENT);
+    }
+
+    let has_findings = report.evaluation.check(CheckId::Groups).is_some_and(|check| check.level <= Level::Warn);
+    if let Some(groups) = undecided(&report.groups).filter(|_| has_findings) {
+        text += &wrapped("?     ", &format!("groups without a verdict: {groups}"), INDENT);
+    }
+    text
 }
 
 /// Returns the line that names the checks that do not apply.
-fn not_checked(checks: &[&Check], report: &Report, is_cluster_only: bool) -> String {
+fn skipped(checks: &[Check], request: &Request) -> String {
     let mut names = Vec::new();
-    if is_cluster_only {
+    if request.is_cluster_only {
         names.push("consumer groups and connectors (--cluster-only)");
     }
-    for check in checks {
+
+    for check in checks.iter().filter(|check| check.is_skipped()) {
         match check.id {
-            CheckId::Groups | CheckId::Lag if is_cluster_only => {}
+            CheckId::Groups | CheckId::Lag if request.is_cluster_only => {}
             // Few runs request it.
-            CheckId::Network if report.facts.network.is_none() => {}
+            CheckId::Network if request.thresholds.network.is_none() => {}
             _ => names.push(check.title()),
         }
     }
 
     if names.is_empty() {
-        return String::new();
+        String::new()
+    } else {
+        wrapped("-     ", &format!("not checked: {}", names.join(", ")), INDENT)
     }
-    wrapped("-     ", &format!("not checked: {}", names.join(", ")), INDENT)
-}
-
-fn checks(report: &Report, is_cluster_only: bool) -> String {
-    let (passing, others): (Vec<&Check>, Vec<&Check>) =
-        report.checks.iter().partition(|check| check.level == Level::Ok);
-    let does_not_apply =
-        |check: &&Check| check.level == Level::Unknown && check.completeness == Completeness::NotApplicable;
-    let (skipped, others): (Vec<&Check>, Vec<&Check>) = others.into_iter().partition(does_not_apply);
-    let unexplained = others.into_iter().filter(|check| !report.is_explained(check));
-    let is_hidden_by_outage = |check: &&Check| check.level == Level::Unknown && !report.facts.evidence.is_complete();
-    let (hidden, shown): (Vec<&Check>, Vec<&Check>) = unexplained.partition(is_hidden_by_outage);
-
-    let mut text: String = shown.into_iter().map(line).collect();
-    let is_behind_findings = report.check(CheckId::Groups).is_some_and(|check| report.is_explained(check));
-    if let Some(groups) = undecided(&report.groups).filter(|_| is_behind_findings) {
-        text += &wrapped("?     ", &format!("groups without a verdict: {groups}"), INDENT);
-    }
-    if !hidden.is_empty() {
-        text += &format!("?     {} without a result while nodes do not respond\n", plural(hidden.len(), "check"));
-    }
-    text += &not_checked(&skipped, report, is_cluster_only);
-    if let Some(probe) = passing.iter().find(|check| check.id == CheckId::Probe) {
-        text += &wrapped("ok    ", &format!("wrote and read a record: {}", probe.detail), INDENT);
-    }
-    if passing.is_empty() {
-        return text;
-    }
-
-    let left_out = left_out(&report.groups).map(|groups| format!(", {groups}")).unwrap_or_default();
-    text + &wrapped(
-        "ok    ",
-        &format!("{} passed{left_out}; -o wide lists every check", plural(passing.len(), "check")),
-        INDENT,
-    )
-}
-
-/// Returns the line of a check that does not pass.
-fn line(check: &Check) -> String {
-    let level = match check.level {
-        Level::Fail => "FAIL  ",
-        Level::Warn => "WARN  ",
-        Level::Ok | Level::Unknown => "?     ",
-    };
-    let show = |value| format_value(value, check.unit, Style::Human);
-    let value = check.value.map(|value| format!("{} (limit {})", show(value), show(check.limit)));
-    let detail = Some(check.detail.clone()).filter(|detail| !detail.is_empty());
-    let about = Vec::from_iter(value.into_iter().chain(detail)).join(", ");
-    wrapped(level, &format!("{}: {}", check.title(), if about.is_empty() { "unknown" } else { &about }), INDENT)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use logbus_model::SuggestedCommand;
 
     #[test]
     fn a_command_in_a_sentence_has_its_own_line_whatever_its_names_contain() {
-        let lines = next_step(r"stop it if `logbus lag 'a`'\''b'` agrees; or wait");
+        let next = Next::from("stop it if ").then(SuggestedCommand::new("lag").arg("a`'b")).then(" agrees; or wait");
         let expected = ["next: stop it if", r"`logbus lag 'a`'\''b'`", "agrees; or wait"];
-        assert_eq!(Vec::from_iter(lines.lines().map(str::trim)), expected);
+        assert_eq!(Vec::from_iter(next_step(&next).lines().map(str::trim)), expected);
     }
 }
