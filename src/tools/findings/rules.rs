@@ -42,6 +42,7 @@ mod set_aside;
 mod shared_bucket;
 mod single_rack;
 mod slow_brokers;
+mod state_topics;
 mod stopped_plan;
 mod subscriptions;
 mod tombstones;
@@ -184,6 +185,8 @@ rules! {
         finds [CompactionFailed = "compaction-failed"];
     compaction: Surveyed[Configs] checks Compaction = "topics with stalled compaction"
         finds [CompactionStalled = "compaction-stalled"];
+    state_topics: Surveyed[Configs] checks StateTopics = "state topics that expire"
+        finds [StateTopicNotCompacted = "state-topic-not-compacted"];
     retention: Surveyed[Configs, Retention] checks Retention = "topics with wrong retention"
         finds [RetentionOverdue = "retention-overdue", RetentionPremature = "retention-premature"];
     producer_ids: Surveyed[Producers] checks ProducerIds = "topics with too many producer IDs"
