@@ -2,7 +2,8 @@
 
 Phase 1 declares nothing. `health`, `wait`, `top`, REST and the alerts must be green: directly, on a link that loses
 packets, and through proxies that imitate Event Hubs and MSK Serverless. Phase 2 runs at the same time on a second
-cluster. Its groups cannot be told from failures, and must be quiet after the command that their finding prints.
+cluster. Its groups cannot be told from failures, and must be quiet after the command that their finding prints. Phase 3
+runs on a third, during deployments and a rolling restart, and fails on any advice to skip, reset or restart.
 
 All limits are the defaults, so a run takes about 25 minutes for each kind of broker.
 """
@@ -18,6 +19,7 @@ from pathlib import Path
 
 from tests.harness import Cluster, busy_groups, isolate
 from tests.harness.distant_cluster import DistantListener
+from tests.suites.healthy.changing import run_changing
 from tests.suites.healthy.declared import run_declared
 from tests.suites.healthy.record import Record
 from tests.suites.healthy.site import Site
@@ -33,21 +35,31 @@ DISTANT_ROUND_TRIP_MS = 80
 
 def run(args: argparse.Namespace, broker: str, home: Path, record: Record) -> None:
     binary = args.logbus if broker == "logbus" else None
+    seconds = 60 * (args.minutes or FULL_MINUTES)
+    phases = args.phases or ([1, 3] if args.minutes else [1, 2, 3])
     with ExitStack() as stack:
-        ordinary = Cluster(nodes=3, logbus=binary, configs=busy_groups.BROKER_CONFIGS, home=home / "undeclared")
-        distant = stack.enter_context(DistantListener(ordinary, DISTANT_ROUND_TRIP_MS))
-        clusters = [stack.enter_context(ordinary)]
+        clusters = []
+        background = []
 
-        phase_2 = None
-        if args.minutes is None:
+        if 2 in phases:
             clusters.append(stack.enter_context(Cluster(nodes=1, logbus=binary, home=home / "declared")))
-            ambiguous = stack.enter_context(Site(args.logbus, clusters[1], args.seed, record))
-            phase_2 = ambiguous.spawn("phase 2", lambda: run_declared(ambiguous))
+            ambiguous = stack.enter_context(Site(args.logbus, clusters[-1], args.seed, record))
+            background.append(ambiguous.spawn("phase 2", lambda: run_declared(ambiguous)))
 
-        with Site(args.logbus, ordinary, args.seed, record) as site:
-            run_undeclared(site, distant, 60 * (args.minutes or FULL_MINUTES))
-        if phase_2:
-            phase_2.join()
+        if 3 in phases:
+            clusters.append(stack.enter_context(Cluster(nodes=3, logbus=binary, home=home / "changing")))
+            changing = stack.enter_context(Site(args.logbus, clusters[-1], args.seed, record))
+            background.append(changing.spawn("phase 3", lambda: run_changing(changing, seconds)))
+
+        if 1 in phases:
+            ordinary = Cluster(nodes=3, logbus=binary, configs=busy_groups.BROKER_CONFIGS, home=home / "undeclared")
+            distant = stack.enter_context(DistantListener(ordinary, DISTANT_ROUND_TRIP_MS))
+            clusters.append(stack.enter_context(ordinary))
+            with Site(args.logbus, ordinary, args.seed, record) as site:
+                run_undeclared(site, distant, seconds)
+
+        for phase in background:
+            phase.join()
 
         for cluster in clusters:
             for crash in cluster.crashes():
@@ -75,7 +87,8 @@ def main() -> None:
     parser.add_argument("--logbus", required=True, type=os.path.abspath, help="the logbus binary")
     parser.add_argument("--broker", choices=BROKERS, help="what the clusters run (default: one after the other)")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="selects the mix and the timing")
-    parser.add_argument("--minutes", type=float, help="run only phase 1, and check it for this long")
+    parser.add_argument("--minutes", type=float, help="leave out phase 2, and check the others for this long")
+    parser.add_argument("--phases", type=int, nargs="+", choices=[1, 2, 3], help="run only these phases")
     args = parser.parse_args()
 
     disk = shutil.disk_usage(tempfile.gettempdir())

@@ -13,6 +13,8 @@ from tests.harness.standalone import Standalone
 from tests.suites.healthy.site import Site
 
 DECLARE = "logbus groups declare "
+# The words of advice that loses records or interrupts an application, other than in a config or `can-restart`.
+HARMFUL = re.compile(r"(?<![.-])\b(skip|reset|restart|trim|abort)\b")
 
 
 @dataclass(frozen=True)
@@ -36,6 +38,10 @@ class Finding:
     @property
     def subject(self) -> str:
         return self.id.partition(":")[2]
+
+    def is_harmful(self) -> bool:
+        """Returns whether it would do harm on a healthy cluster. The last advice is the next step."""
+        return self.kind == "group-stalled" or "stalled" in self.cause or bool(HARMFUL.search(self.advice[-1]))
 
     def declare_commands(self) -> list[str]:
         """Returns the commands that are a whole field, or are between backticks."""

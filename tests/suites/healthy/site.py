@@ -4,7 +4,7 @@ import random
 import threading
 import time
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
 from typing import Any, Self
 
@@ -115,8 +115,8 @@ class Site:
         self._producer.produce(topic, word, word, partition=number % self._partitions[topic], timestamp=timestamp)
         self._producer.poll(0)
 
-    def consumer(self, group: str) -> closing[Consumer]:
-        return closing(Consumer(self._config | {"group.id": group, "auto.offset.reset": "earliest"}))
+    def consumer(self, group: str, configs: Mapping[str, Any] | None = None) -> closing[Consumer]:
+        return closing(Consumer(self._config | {"group.id": group, "auto.offset.reset": "earliest", **(configs or {})}))
 
     def committed(self, group: str, topic: str) -> int:
         """Returns the sum of the committed offsets, as librdkafka reads them."""

@@ -26,7 +26,10 @@ def check_findings(site: Site, source: str, findings: Iterable[Finding]) -> bool
     are_expected = True
     for finding in findings:
         is_warning = finding.level == "warn"
-        if is_warning and finding.subject in site.abandoned_groups and finding.declare_commands():
+        if finding.is_harmful():
+            site.record.fault(f"{source} gives harmful advice in {finding.id}", str(finding))
+            are_expected = False
+        elif is_warning and finding.subject in site.abandoned_groups and finding.declare_commands():
             site.record.count(ABANDONED_WARNINGS)
         elif is_warning and finding.subject in site.retry_groups and finding.kind == "group-falling-behind":
             site.record.count("warnings that a retry group falls behind")

@@ -33,27 +33,21 @@ def check_health(site: Site) -> Report:
     done = run_logbus(site, ["health", "-o", "json"])
     try:
         checks = json.loads(done.stdout)["data"]
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         raise RuntimeError(f"health exited with {done.returncode} and printed no report:\n{done.stderr}") from None
 
     findings = {finding["id"]: finding for check in checks for finding in check.get("findings") or []}
     return Report(done.returncode, list(findings.values()))
 
 
-def suggested_change(site: Site, finding: Finding) -> list[str] | None:
-    """Returns the arguments of the finding's `next`, if that is a logbus command that changes the cluster."""
+def suggested_change(finding: Finding) -> list[str] | None:
+    """Returns the arguments of the command that previews the finding's fix, unless advice comes first."""
     command = finding["next"]
-    # This reset comes at the end of a sentence, because the operator must try a restart first.
-    if (finding["evidence"] or {}).get("reason") == "blocking-record" and command.endswith("`"):
+    fix = finding["fix"] or {}
+    # The skip of a record may follow the advice to check the consumer's log.
+    if fix.get("type") == "skip_record" and command.endswith("`"):
         command = command.split("`")[-2]
-    if not command.startswith("logbus "):
-        return None
-    args = shlex.split(command)[1:]
-
-    usage = run_logbus(site, [*args, "--help"]).stdout
-    options = [line.strip() for line in usage.splitlines()]
-    is_change = any(line.startswith(("--dry-run", "--execute")) for line in options)
-    return args if is_change else None
+    return shlex.split(command)[1:] if fix and command.startswith("logbus ") else None
 
 
 def applying(preview: list[str]) -> list[str]:
@@ -61,4 +55,4 @@ def applying(preview: list[str]) -> list[str]:
     if "--dry-run" in preview:
         return [arg for arg in preview if arg != "--dry-run"]
     at = preview.index("--") if "--" in preview else len(preview)
-    return [*preview[:at], "--execute", *preview[at:]]
+    return [*preview[:at], "--yes" if "--evict" in preview else "--execute", *preview[at:]]

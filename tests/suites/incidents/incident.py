@@ -12,6 +12,10 @@ from tests.suites.incidents.stage import Stage
 
 CASES = Path(__file__).with_name("cases")
 # The findings about a group that is behind. Which of them it gets depends on the moment.
+# The time after which an operator looks at a group that is behind, and the default limit of a group.
+LAG_NOTICED_S = 5 * 60
+LAG_LIMIT_S = 15 * 60
+
 LAG_KINDS = ("group-stalled", "high-lag", "group-falling-behind", "group-rebalancing")
 
 
@@ -21,6 +25,8 @@ class Score(enum.Enum):
     MISLEADING = "misleading"
     GREEN = "green"
     SYMPTOM = "only the symptom"
+    # Named in some runs, but in fewer than nine of ten.
+    UNSTEADY = "unsteady"
     NAMED = "named"
     # The broker prevented the incident.
     IMMUNE = "immune"

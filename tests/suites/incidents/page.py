@@ -15,8 +15,8 @@ from tests.suites.incidents import incident, results
 from tests.suites.incidents.health import Finding
 from tests.suites.incidents.incident import Incident, Score
 from tests.suites.incidents.results import BROKERS, Result, count
-from tests.suites.incidents.runner import MAX_RUNS, PAUSE_BETWEEN_RUNS_S
-from tests.suites.incidents.site import LAG_LIMIT_S, SHORT_TIMERS
+from tests.suites.incidents.runner import PAUSE_BETWEEN_RUNS_S, RUNS
+from tests.suites.incidents.site import SHORT_TIMERS
 
 PAGE = ROOT / "docs/runbooks/incidents.md"
 SCORES = ROOT / "tests/suites/incidents/README.md"
@@ -41,10 +41,10 @@ INTRODUCTION = f"""\
 
 Each incident on this page comes from a public postmortem, guide or bug report, and a test causes it with real clients. The page shows
 what `logbus health` printed, without its hints, and adds the fix if the output lacks it. The finding is the same on logbus and on
-Apache Kafka, unless the page says otherwise. The groups have a [limit](../tools/lag.md#when-a-group-fails) of {LAG_LIMIT_S} seconds.
+Apache Kafka, unless the page says otherwise. All limits are the defaults.
 
 A command after `next:` that changes the cluster only shows a preview. To apply it, remove its `--dry-run`, or add `--execute` if it
-has none.
+has none. With `--evict`, add `--yes`.
 
 The findings were written with these incidents in mind. **Of 19 other incidents, `health` named the cause of 4 on Apache Kafka 4.4 and
 of 6 on logbus 0.8.0.** A model chose those from public reports before it read the findings, ran them on three nodes with default
@@ -76,15 +76,15 @@ METHOD = f"""\
 - **Each incident is real.** Before `health` runs, the test checks with a client that the incident has taken effect. For the full
   disk and the log cleaner, it checks the broker's files. An incident that takes time to develop first gets that time.
   Incidents of applications happen at the same time on one cluster, and those of brokers one after the other.
-- **`health` runs with its default options,** as a super user, up to {MAX_RUNS} times with pauses of {PAUSE_BETWEEN_RUNS_S} seconds.
-  "Named" without a number means the first run. The client file has `logbus.lag.max.time={LAG_LIMIT_S}s`. With the default
-  [limit](../../../docs/tools/lag.md#when-a-group-fails), a group fails after 15 minutes.
+- **`health` runs with its default options and limits,** as a super user, {RUNS} times with pauses of {PAUSE_BETWEEN_RUNS_S} seconds.
+  For a group that is behind, the runs start after five minutes, and for one without consumers after its limit of 15 minutes.
 - **The brokers act sooner than by default:**
 {textwrap.fill(TIMERS, WIDTH, initial_indent="  ", subsequent_indent="  ")}.
 
 | Result | Meaning |
 |---|---|
-| named | A finding has the ID and the evidence of the cause |
+| named | In at least nine of the ten runs, a finding has the ID and the evidence of the cause |
+| unsteady | The same in fewer runs |
 | immune | The broker repaired the damage by itself, so there was nothing to name |
 | only the symptom | A finding is about the affected resource, but does not name the cause |
 | green | No finding is about the incident |
@@ -127,20 +127,21 @@ def outcome(kind: type[Incident], broker: str, result: Result | None) -> str:
         return "no evidence"
 
     text = result.score.value
-    if result.score is Score.NAMED and result.runs > 1:
-        text += f" in run {result.runs}"
+    if 0 < result.named_runs < result.runs:
+        text += f" in {result.named_runs} of {result.runs} runs"
     return text + (", ended by one command" if result.is_ended_by_command else "")
 
 
 def totals(incidents: Incidents, stored: Stored) -> list[str]:
     """Returns a table with the totals of each kind of broker."""
     lines = [
-        "| Brokers | Named | Immune | Only the symptom | Green, or no evidence | Misleading | Ended by one command |",
-        "|---|--:|--:|--:|--:|--:|--:|",
+        "| Brokers | Named | Immune | Unsteady | Only the symptom | Green, or no evidence | Misleading | Ended by one command |",
+        "|---|--:|--:|--:|--:|--:|--:|--:|",
     ]
     for broker, label in BROKERS.items():
         found = {name: result for name, result in stored[broker].items() if name in incidents}
-        others = [count(found, score) for score in (Score.IMMUNE, Score.SYMPTOM, Score.GREEN, Score.MISLEADING)]
+        columns = (Score.IMMUNE, Score.UNSTEADY, Score.SYMPTOM, Score.GREEN, Score.MISLEADING)
+        others = [count(found, score) for score in columns]
         ended = sum(result.is_ended_by_command for result in found.values())
         cells = [label, f"{count(found, Score.NAMED)} of {len(found)}", *map(str, others), str(ended)]
         lines.append(f"| {' | '.join(cells)} |")

@@ -1,6 +1,6 @@
 """Replays public incidents, and fails if `health` does worse on one than its file states.
 
-It takes about six minutes on logbus, and longer on Apache Kafka. It needs root, for the small disks and the slow disk.
+It uses the default limits, so it takes about half an hour on each kind of broker. It needs root, for the small disks and the slow disk.
 """
 
 import argparse
@@ -69,7 +69,7 @@ def print_results(broker: str, incidents: Incidents, found: Mapping[str, Result]
     has_passed = True
     for name, result in sorted(found.items()):
         ending = ", ended by one command" if result.is_ended_by_command else ""
-        print(f"\n{name}: {result.score.value} (runs of health: {result.runs}){ending}")
+        print(f"\n{name}: {result.score.value} (named in {result.named_runs} of {result.runs} runs){ending}")
         for finding in result.findings:
             print(f"    {finding['id']} {finding.get('evidence')}")
             print("\n".join(f"    {line}" for line in page.finding_lines(finding)))
@@ -90,7 +90,9 @@ def summary(found: Mapping[str, Result]) -> str:
     handled = sum(result.is_handled for result in found.values())
     ended = sum(result.is_ended_by_command for result in found.values())
     scores = ", ".join(f"{count(found, score)} {score.value}" for score in reversed(Score))
-    return f"{handled} of {len(found)} named or prevented ({scores}), {ended} ended by one command"
+    named = [result for result in found.values() if result.named_runs]
+    right = f"{sum(result.named_runs for result in named)} of {sum(result.runs for result in named)}"
+    return f"{handled} of {len(found)} named or prevented ({scores}), {right} runs right, {ended} ended by one command"
 
 
 def passes(args: argparse.Namespace, broker: str, incidents: Incidents) -> bool:

@@ -18,8 +18,9 @@ BROKERS = {"logbus": "logbus", "kafka": "Apache Kafka"}
 @dataclass
 class Result:
     score: Score = Score.GREEN
-    # The runs of `health` until it named the causes, or until the suite gave up.
     runs: int = 0
+    # The runs of `health` that named the causes.
+    named_runs: int = 0
     exit_code: int = 0
     # The findings that decided the score.
     findings: list[Finding] = field(default_factory=list)
@@ -38,7 +39,7 @@ def shortfalls(incident: type[Incident], broker: str, result: Result) -> list[st
     """Returns the ways in which an incident has done worse than its file states."""
     found = list(result.faults)
     expected = incident.expectation(broker).score
-    if result.score.is_below(expected):
+    if result.score.is_below(expected) or result.score is Score.UNSTEADY:
         found.append(f"the score is '{result.score.value}', and should be '{expected.value}'")
     if result.score is Score.NAMED and incident.ends_with_command and not result.is_ended_by_command:
         found.append("no pasted command ended it")

@@ -18,7 +18,7 @@ from tests.suites.incidents.results import Result, normalize
 from tests.suites.incidents.site import Site
 from tests.suites.incidents.stage import Stage
 
-MAX_RUNS = 5
+RUNS = 10
 PAUSE_BETWEEN_RUNS_S = 3
 # These times pass more slowly while the machine is overloaded.
 EFFECT_TIMEOUT_S = 90
@@ -40,7 +40,7 @@ def becomes_true(check: Callable[[], bool], seconds: float) -> bool:
     def holds() -> bool:
         try:
             return check()
-        except (KafkaException, OSError):
+        except KafkaException, OSError:
             return False
 
     return holds_within(holds, seconds, pause=1)
@@ -85,19 +85,23 @@ class Replay:
         """Scores one run of `health`. A misleading finding in any run decides the score."""
         incident, result = self.incident, self.result
         own = [finding for finding in report.findings if score.is_about(incident, finding)]
-        self._naming = score.naming(incident, report.findings)
+        naming = score.naming(incident, report.findings)
+        self._naming = naming or self._naming
         self._misleading |= {each["id"]: each for each in score.misleading(incident, together, report.findings)}
         wrong = list(self._misleading.values())
 
         result.runs += 1
+        result.named_runs += bool(naming)
         result.exit_code = report.exit_code
-        result.score = Score.IMMUNE if self.is_immune and not wrong else score.score(bool(self._naming), own, wrong)
+        share = result.named_runs / result.runs
+        result.score = Score.IMMUNE if self.is_immune and not wrong else score.score(share, own, wrong)
         result.findings = [normalize(self.site, finding) for finding in wrong or self._naming or own]
 
-        expects_nothing = self.is_immune or incident.expectation(self.site.broker).lacks_evidence
-        self.is_diagnosed = bool(self._naming) or expects_nothing or result.runs == MAX_RUNS
+        self.is_diagnosed = result.runs == RUNS
         if self.is_diagnosed:
-            self._log(f"{result.score.value}, after run {result.runs} of health")
+            self._log(f"{result.score.value}, in {result.named_runs} of {RUNS} runs of health")
+        elif not naming and incident.expectation(self.site.broker).score is Score.NAMED:
+            self._log(f"run {result.runs} does not name it: {[(each['id'], each['cause']) for each in own + wrong]}")
 
     def end(self) -> None:
         """Ends the incident with the commands in its findings, or else by hand."""
@@ -106,7 +110,7 @@ class Replay:
         if becomes_true(self.incident.is_over, 0):
             raise AssertionError("the incident is over, although nothing has ended it")
 
-        changes = [suggested_change(self.site, finding) for finding in self._naming]
+        changes = [suggested_change(finding) for finding in self._naming]
         previews = [change for change in changes if change]
         if previews and len(previews) == len(changes) and self._ends_with(previews):
             self.result.is_ended_by_command = True
@@ -171,9 +175,12 @@ def in_parallel(replays: Sequence[Replay], step: Callable[[Replay], None]) -> No
         pool.shutdown(wait=False)
 
 
-def diagnose(site: Site, replays: Sequence[Replay], earlier: set[str]) -> None:
-    """Runs `health` until each incident is named or has had its runs. `earlier` has the findings to leave out."""
+def diagnose_and_end(site: Site, replays: Sequence[Replay], earlier: set[str]) -> None:
+    """Gives each incident its runs of `health`, and then ends it. `earlier` has the findings to leave out."""
     together = [replay.incident for replay in replays]
+    pool = ThreadPoolExecutor(max(1, len(replays)))
+    endings = []
+
     while waiting := [replay for replay in replays if not replay.is_diagnosed and not replay.is_broken]:
         time.sleep(max(0, min(replay.due_at for replay in waiting) - time.monotonic()))
         due = [replay for replay in waiting if replay.due_at <= time.monotonic()]
@@ -181,9 +188,15 @@ def diagnose(site: Site, replays: Sequence[Replay], earlier: set[str]) -> None:
         report = check_health(site)
         findings = [each for each in report.findings if score.kind_of(each) not in score.IGNORED_KINDS]
         findings = [each for each in findings if each["id"] not in earlier]
+
         for replay in due:
             replay.assess(Report(report.exit_code, findings), together)
             replay.due_at = time.monotonic() + PAUSE_BETWEEN_RUNS_S
+        endings += [pool.submit(replay.attempt, Replay.end) for replay in due if replay.is_diagnosed]
+
+    for ending in endings:
+        ending.result()
+    pool.shutdown()
 
 
 def findings_left_over(site: Site, incidents: Mapping[str, type[Incident]]) -> set[str]:
@@ -211,8 +224,7 @@ def replay_together(site: Site, incidents: Mapping[str, type[Incident]]) -> list
     earlier = findings_left_over(site, incidents)
     replays = [Replay(site, name, kind) for name, kind in incidents.items()]
     in_parallel(replays, Replay.set_up)
-    diagnose(site, replays, earlier)
-    in_parallel([replay for replay in replays if not replay.is_broken], Replay.end)
+    diagnose_and_end(site, replays, earlier)
     in_parallel(replays, Replay.clean_up)
     return replays
 

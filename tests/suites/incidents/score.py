@@ -11,6 +11,7 @@ from tests.suites.incidents.incident import Cause, Incident, Score
 IGNORED_KINDS = ("slow-requests",)
 # The reasons for lag that blame the brokers. Like any other reason, they are wrong unless the incident explains them.
 CLUSTER_REASONS = ("no-leader", "commits-rejected")
+MIN_NAMED_SHARE = 0.9
 
 
 def kind_of(finding: Finding) -> str:
@@ -85,9 +86,9 @@ def mentions_resource(incident: Incident, finding: Finding) -> bool:
     return any(incident.stage.site.owners.get(word) == incident.name for word in words)
 
 
-def score(is_named: bool, own: Sequence[Finding], wrong: Sequence[Finding]) -> Score:
+def score(named_share: float, own: Sequence[Finding], wrong: Sequence[Finding]) -> Score:
     if wrong:
         return Score.MISLEADING
-    if is_named:
-        return Score.NAMED
+    if named_share > 0:
+        return Score.NAMED if named_share >= MIN_NAMED_SHARE else Score.UNSTEADY
     return Score.SYMPTOM if own else Score.GREEN

@@ -15,8 +15,6 @@ from tests.suites.incidents import protocol
 
 APP_USER = "app"
 DISK_BYTES = 1 << 30
-# The default of 15 minutes would make every incident of a group take that long.
-LAG_LIMIT_S = 20
 
 CONFIGS = {
     "default.replication.factor": "3",
@@ -62,8 +60,7 @@ class Site:
                 self.disks[node.id] = stack.enter_context(SmallDisk(node.data_dir, DISK_BYTES))
                 self.replication_proxies[node.id] = stack.enter_context(add_replication_listener(node))
 
-            limit = {"logbus.lag.max.time": f"{LAG_LIMIT_S}s"}
-            write_properties(self.command_config, self.cluster.security.java_configs(SUPER_USER) | limit)
+            write_properties(self.command_config, self.cluster.security.java_configs(SUPER_USER))
             self.cluster.start()
             self.admin = self._connect_admin()
             self._stack = stack.pop_all()

@@ -1,5 +1,5 @@
 from tests.harness import wait_until
-from tests.suites.incidents.incident import Incident, Source, lag_cause
+from tests.suites.incidents.incident import LAG_NOTICED_S, Incident, Source, lag_cause
 
 
 class ConsumerQuota(Incident):
@@ -8,7 +8,7 @@ class ConsumerQuota(Incident):
     title = "A quota slows a consumer"
     source = Source("Netdata's guide to Kafka")
     causes = (lag_cause("reporting", "quota"),)
-    develops_in_s = 50
+    develops_in_s = LAG_NOTICED_S
     ends_with_command = True
 
     def set_up(self) -> None:

@@ -1,5 +1,5 @@
 from tests.harness import wait_until
-from tests.suites.incidents.incident import Cause, Incident, Source
+from tests.suites.incidents.incident import LAG_LIMIT_S, Cause, Incident, Source
 
 
 class ConsumersDown(Incident):
@@ -10,7 +10,7 @@ class ConsumersDown(Incident):
     # Which of the two it gets depends on whether logbus knows that the group is a service.
     causes = (Cause("group-stopped:onboarding", "group-undeclared:onboarding", topic="signups"),)
     true_reasons = ("no-members",)
-    develops_in_s = 35
+    develops_in_s = LAG_LIMIT_S + 20
     is_from_trial = True
 
     def set_up(self) -> None:

@@ -1,4 +1,4 @@
-from tests.suites.incidents.incident import Incident, Source, lag_cause
+from tests.suites.incidents.incident import LAG_NOTICED_S, Incident, Source, lag_cause
 
 
 class HotKey(Incident):
@@ -8,7 +8,7 @@ class HotKey(Incident):
     source = Source("A recurring cause in postmortems")
     fix = "In the producer, choose a key that spreads the records. More consumers do not help."
     causes = (lag_cause("scoring", "hot-partition"),)
-    develops_in_s = 50
+    develops_in_s = LAG_NOTICED_S
 
     def set_up(self) -> None:
         self.stage.create_topic("activity", 3)

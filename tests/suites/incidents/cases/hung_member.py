@@ -1,6 +1,6 @@
 from tests.harness import wait_until
 from tests.suites.incidents.clients import Reader
-from tests.suites.incidents.incident import Cause, Incident, Source
+from tests.suites.incidents.incident import LAG_NOTICED_S, Cause, Incident, Source
 
 HOUR_S = 3600
 
@@ -13,7 +13,7 @@ class HungMember(Incident):
         "confluent-kafka-python issue 1568", "https://github.com/confluentinc/confluent-kafka-python/issues/1568"
     )
     causes = (Cause("group-stalled:search", reason="hung-member", partitions=2, mentions="search-2"),)
-    develops_in_s = 35
+    develops_in_s = LAG_NOTICED_S
     is_from_trial = True
 
     def set_up(self) -> None:

@@ -2,7 +2,7 @@ from confluent_kafka.admin import AclOperation, ResourceType
 
 from tests.harness import wait_until
 from tests.suites.incidents.clients import Reader
-from tests.suites.incidents.incident import Cause, Expectation, Incident, Score, Source
+from tests.suites.incidents.incident import LAG_LIMIT_S, Cause, Expectation, Incident, Score, Source
 
 
 class MissingGroupAcl(Incident):
@@ -17,7 +17,7 @@ class MissingGroupAcl(Incident):
     )
     # The old group has no consumer.
     true_reasons = ("no-members",)
-    develops_in_s = 35
+    develops_in_s = LAG_LIMIT_S + 20
     on_kafka = Expectation(
         Score.SYMPTOM, "Apache Kafka's API does not report denied requests, so only the old group shows."
     )

@@ -1,16 +1,15 @@
 from tests.harness import wait_until
 from tests.suites.incidents.clients import Reader
-from tests.suites.incidents.incident import Incident, Source, lag_cause
+from tests.suites.incidents.incident import LAG_NOTICED_S, Incident, Source, lag_cause
 
 
 class PoisonRecord(Incident):
-    """One record is not JSON. The consumer cannot parse it, and retries it forever."""
+    """One record is not JSON. The consumer cannot parse it, and retries it forever. A restart does not help."""
 
     title = "A poison record blocks a consumer"
     source = Source("spring-kafka issue 1287")
-    fix = "If a restart does not help, stop the consumers, move the group's offset past the record, and start them."
     causes = (lag_cause("shipping", "blocking-record"),)
-    develops_in_s = 35
+    develops_in_s = LAG_NOTICED_S
     ends_with_command = True
 
     def set_up(self) -> None:
@@ -21,6 +20,10 @@ class PoisonRecord(Incident):
         wait_until("the group commits", lambda: len(self.reader.processed) > 5)
         self.stage.write("shipments", 1, size=20)
 
+        wait_until("the consumer retries the record", lambda: self.reader.retries > 20)
+        self.reader.stop()
+        self.start_reader()
+
     def start_reader(self) -> None:
         self.reader = self.stage.reader("shipping", "shipments")
         self.reader.accepts = lambda value: value.startswith(b"{")
@@ -28,15 +31,6 @@ class PoisonRecord(Incident):
 
     def has_effect(self) -> bool:
         return self.reader.retries > 5 and self.stage.lag("shipping", "shipments") > 20
-
-    def before_command(self) -> None:
-        self.reader.stop()
-        self.start_reader()
-        wait_until("the restarted consumer fails on the same record", lambda: self.reader.retries > 0)
-        self.reader.stop()
-
-    def after_command(self) -> None:
-        self.start_reader()
 
     def repair(self) -> None:
         self.reader.accepts = lambda value: True

@@ -1,5 +1,5 @@
 from tests.harness import wait_until
-from tests.suites.incidents.incident import Incident, Source, lag_cause
+from tests.suites.incidents.incident import LAG_NOTICED_S, Incident, Source, lag_cause
 
 TIMEOUTS = {"session.timeout.ms": 6000, "max.poll.interval.ms": 6000}
 
@@ -10,7 +10,7 @@ class RebalanceStorm(Incident):
     title = "A rebalance storm"
     source = Source("Netdata's guide to Kafka")
     causes = (lag_cause("thumbnails", "rebalances"),)
-    develops_in_s = 45
+    develops_in_s = LAG_NOTICED_S
 
     def set_up(self) -> None:
         self.stage.create_topic("uploads", 3)

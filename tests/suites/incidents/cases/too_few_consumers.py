@@ -1,4 +1,4 @@
-from tests.suites.incidents.incident import Incident, Source, lag_cause
+from tests.suites.incidents.incident import LAG_NOTICED_S, Incident, Source, lag_cause
 
 
 class TooFewConsumers(Incident):
@@ -7,7 +7,7 @@ class TooFewConsumers(Incident):
     title = "A group has too few consumers"
     source = Source("A recurring cause in postmortems")
     causes = (lag_cause("mailer", "too-few-consumers"),)
-    develops_in_s = 45
+    develops_in_s = LAG_NOTICED_S
 
     def set_up(self) -> None:
         self.stage.create_topic("emails", 3)

@@ -1,4 +1,4 @@
-from tests.suites.incidents.incident import Incident, Source, lag_cause
+from tests.suites.incidents.incident import LAG_NOTICED_S, Incident, Source, lag_cause
 
 
 class TooFewPartitions(Incident):
@@ -7,7 +7,7 @@ class TooFewPartitions(Incident):
     title = "A group has more consumers than partitions"
     source = Source("confluent-kafka-dotnet issue 975")
     causes = (lag_cause("indexer", "too-few-partitions"),)
-    develops_in_s = 55
+    develops_in_s = LAG_NOTICED_S
     ends_with_command = True
 
     def set_up(self) -> None:

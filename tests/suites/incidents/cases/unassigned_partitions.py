@@ -1,7 +1,7 @@
 from confluent_kafka.cimpl import NewPartitions
 
 from tests.harness import wait_until
-from tests.suites.incidents.incident import Cause, Incident, Source
+from tests.suites.incidents.incident import LAG_NOTICED_S, Cause, Incident, Source
 from tests.suites.incidents.stage import wait_for_all
 
 NEW_PARTITIONS = (3, 4, 5)
@@ -13,7 +13,7 @@ class UnassignedPartitions(Incident):
     title = "Partitions are added, and the group does not consume them"
     source = Source("kafka-go issue 1262", "https://github.com/segmentio/kafka-go/issues/1262")
     causes = (Cause("group-stalled:tracking", reason="unassigned-partition", topic="parcels", partitions=3),)
-    develops_in_s = 35
+    develops_in_s = LAG_NOTICED_S
     is_from_trial = True
 
     def set_up(self) -> None:
