@@ -22,7 +22,7 @@ export AWS_EC2_METADATA_DISABLED := true
 ##@ Every day
 
 # With --examples, Cargo selects the same features as for the tests, so that both share one build.
-demo: ## Build logbus without optimization, and try it on three temporary brokers
+demo: ## Build logbus without optimization, and try it on four temporary brokers
 	@echo "This build is not optimized. For real use, run: cargo install --locked --path ."
 	cargo build --profile quick --bin logbus --examples
 	@$(QUICK) demo

@@ -141,8 +141,7 @@ pub(super) async fn poll_twice(
     let missing_for_tab = missing_for_tab.map(Unknown::error);
     let summary = model.cluster.summary();
     let missing = summary.status.missing_data().chain(missing_for_tab).collect();
-    let failures = summary.status.findings.iter().filter(|finding| finding.severity == logbus_findings::Severity::Fail);
-    let outcome = Outcome { failures: failures.cloned().collect(), missing };
+    let outcome = Outcome { failures: summary.status.failures(), missing };
     Ok((model, outcome))
 }
 

@@ -5,7 +5,7 @@ use super::gaps;
 use super::parts::Part;
 use super::rows::{GroupRow, group_row};
 use super::snapshot::ClusterSnapshot;
-use logbus_findings::{CheckId, Finding, GroupVerdict, Overall, Unknown, UnknownKind};
+use logbus_findings::{CheckId, Finding, GroupVerdict, Overall, Severity, Unknown, UnknownKind};
 
 /// The parts that must be fresh before a cluster counts as healthy.
 pub const ESSENTIAL_PARTS: [Part; 4] = [Part::Brokers, Part::Partitions, Part::Groups, Part::Sizes];
@@ -24,6 +24,8 @@ pub enum Surveys {
 pub struct Status {
     /// All findings, the most severe first.
     pub findings: Vec<Finding>,
+    /// The symptoms that they explain.
+    pub effects: Vec<Finding>,
     /// The overall level.
     pub overall: Overall,
 }
@@ -47,12 +49,22 @@ impl Status {
         if surveys == Surveys::Optional {
             evaluation.unknown.retain(|unknown| unknown.text != gaps::NO_SURVEY);
         }
-        Status { overall: evaluation.overall(false), findings: evaluation.findings }
+        Status { overall: evaluation.overall(false), findings: evaluation.findings, effects: evaluation.effects }
+    }
+
+    /// Returns why the level is fail. If the causes only warn, that is their effects.
+    pub fn failures(&self) -> Vec<Finding> {
+        let failing =
+            |all: &[Finding]| Vec::from_iter(all.iter().filter(|each| each.severity == Severity::Fail).cloned());
+        let causes = failing(&self.findings);
+        if causes.is_empty() { failing(&self.effects) } else { causes }
     }
 
     /// Returns the errors that leave the data incomplete, other than an outage and its effects.
     pub fn errors(&self) -> impl Iterator<Item = &Unknown> {
-        let has_outage = self.findings.iter().any(Finding::hides_data);
+        let is_outage =
+            |found: &Finding| found.hides_data() || found.is_broker_down() && found.severity == Severity::Fail;
+        let has_outage = self.findings.iter().any(is_outage);
         let is_effect = move |error: &Unknown| match error.check {
             None => error.text == gaps::OUTAGE,
             Some(check) => has_outage && check != CheckId::Connectors,

@@ -261,6 +261,14 @@ fn a_recording_of_format_21_replays_the_findings_of_its_survey() {
     assert!(frame.out.contains("broker 1 does not lead 3 of its 3 preferred partitions"), "{frame:?}");
 }
 
+/// Format 31 adds the fixes and starts of findings, the content of disks, and more evidence about groups.
+#[test]
+fn a_recording_of_format_31_replays_its_findings_with_their_fixes() {
+    let recording = crate::support::harness::repository().join("tests/data/fixtures/recordings/format-31.jsonl.zst");
+    let frame = command_result(logbus(["top", "--once", "--replay"]).arg(recording).output().unwrap());
+    assert!(frame.out.contains("logbus configs set --topic _schemas cleanup.policy=compact"), "{frame:?}");
+}
+
 #[test]
 fn top_creates_a_topic_edits_its_config_and_undoes_both() {
     let cluster = LocalCluster::start(1, &[]);

@@ -147,7 +147,7 @@ impl Status {
         // An outage is among the problems, and a partial view has its own field.
         let pending = status.overall.unknown_of(UnknownKind::Pending);
         let missing = status.errors().chain(pending).map(|reason| reason.text.clone()).collect();
-        let status::Status { findings, overall } = status;
+        let status::Status { findings, overall, .. } = status;
 
         Status {
             level: Level::of(&overall),
