@@ -206,6 +206,15 @@ impl<'a> Group<'a> {
             return Some(Worst::at(state, Status::Warn, Condition::Rebalancing, state.description.clone()));
         }
 
+        let is_deserted = |state: &&PartitionState<'_>| {
+            let Assessment { is_deserted, condition, .. } = state.assessment;
+            is_deserted && state.lag > 1 && matches!(condition, Condition::Inactive | Condition::Pending)
+        };
+        if let Some(state) = due.clone().filter(is_deserted).max_by_key(|state| state.assessment.idle_ms) {
+            let text = "stopped: its last consumer stopped committing, and then left".to_owned();
+            return Some(Worst::at(state, Status::Warn, Condition::Stopped, text));
+        }
+
         let influences = self.details.influences?;
         let lacks_acl = |state: &&PartitionState<'_>| {
             state.assessment.condition == Condition::Inactive

@@ -125,6 +125,10 @@ pub struct Assessment {
     pub awaits_turn: bool,
     /// Whether consumers have tried the next record and failed: again after a restart, or for the whole limit.
     pub is_blocked: bool,
+    /// Whether the last member had stopped committing while records waited, and has then left.
+    pub is_deserted: bool,
+    /// The number of records that the consumer commits at a time, if that is always the same.
+    pub batch: Option<i64>,
     /// The time for which records are known to have waited without progress.
     pub idle_ms: i64,
     /// The time since the committed offset last changed, if that is known.

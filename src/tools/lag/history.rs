@@ -344,7 +344,15 @@ impl GroupHistory {
             limit_ms,
             of_group,
             longest_interval_ms,
+            silent_exit_ms: self.silent_exit_ms(),
         }
+    }
+
+    /// Returns when the last member left, if it had stopped committing. One that is closed commits as it leaves.
+    fn silent_exit_ms(&self) -> Option<i64> {
+        let left_ms = self.left_ms.filter(|_| self.members.is_empty())?;
+        let is_silent = |all: &[Commit]| all.last().is_none_or(|last| left_ms - last.time_ms >= ASSUMED_INTERVAL_MS);
+        self.all_commits().all(is_silent).then_some(left_ms)
     }
 
     fn all_commits(&self) -> impl Iterator<Item = &[Commit]> {
@@ -411,6 +419,7 @@ pub struct Summary<'a> {
     limit_ms: i64,
     of_group: Logged,
     longest_interval_ms: Option<i64>,
+    silent_exit_ms: Option<i64>,
 }
 
 impl Summary<'_> {
@@ -445,7 +454,9 @@ impl Summary<'_> {
         let since = self.history.attempts.failing_since(owner, commits.longest_interval_ms, self.limit_ms, self.now_ms);
 
         let reached = self.now_ms - commits.unchanged_ms;
-        Commits { failing_after_ms: since.filter(|since| *since >= reached).map(|since| since - reached), ..commits }
+        let after_progress = |time_ms: Option<i64>| time_ms.filter(|ms| *ms >= reached).map(|ms| ms - reached);
+        let silent_exit_after_ms = after_progress(self.silent_exit_ms);
+        Commits { failing_after_ms: after_progress(since), silent_exit_after_ms, ..commits }
     }
 
     fn assigned_ms(&self) -> Option<i64> {
@@ -484,7 +495,8 @@ impl Summary<'_> {
             longest_interval_ms: self.history.longest_interval_ms(commits).or(of_group),
             progress: (progress.0 > 0 && progress.1 >= 1_000).then_some(progress),
             has_advanced: commits[0].offset < committed,
-            failing_after_ms: None,
+            batch: batch(commits),
+            ..Commits::default()
         })
     }
 }
@@ -499,6 +511,16 @@ fn last_progress(commits: &[Commit], limit_ms: i64) -> Option<Commit> {
         }
     }
     Some(last)
+}
+
+/// Returns the number of records by which each of the latest commits advanced, if that shows batches.
+fn batch(commits: &[Commit]) -> Option<i64> {
+    let steps = commits.windows(2).rev().map(|pair| pair[1].offset.saturating_sub(pair[0].offset));
+    let steps = Vec::from_iter(steps.filter(|step| *step > 0).take(INTERVALS));
+
+    // Two equal steps may be chance, and one record with its transaction marker takes two offsets.
+    let &[last @ 3.., _, _, ..] = &steps[..] else { return None };
+    steps.iter().all(|step| *step == last).then_some(last)
 }
 
 /// Returns the commits from the last move backward on. What came before says nothing about the consumer that runs now.

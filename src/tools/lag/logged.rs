@@ -75,6 +75,12 @@ pub struct Commits {
     /// Consumers have tried and failed on a record that was waiting this long after the last progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failing_after_ms: Option<i64>,
+    /// The last member left this long after the last progress, and had stopped committing well before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent_exit_after_ms: Option<i64>,
+    /// The number of records that each of the latest commits advanced by, if the consumer commits in batches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub batch: Option<i64>,
 }
 
 impl Commits {

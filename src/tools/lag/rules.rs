@@ -186,6 +186,8 @@ pub(crate) fn assess(seen: &PartitionPoll<'_>, evidence: &Evidence, consumer: &C
         is_drained: evidence.work == Work::None,
         awaits_turn: consumer.is_busy,
         is_blocked: evidence.is_blocked,
+        is_deserted: rules.is_deserted(),
+        batch: seen.logged.commits.and_then(|commits| commits.batch),
         idle_ms: evidence.idle_ms,
         since_progress_ms: evidence.since_progress_ms,
         behind_ms: evidence.behind_ms(),
@@ -365,6 +367,16 @@ impl Rules<'_> {
             None if !evidence.is_blocked => Condition::Pending,
             _ => Condition::Stalled,
         }
+    }
+
+    /// Returns whether a commit was overdue when the last member left, as when one hangs and exceeds its poll interval.
+    fn is_deserted(&self) -> bool {
+        let Evidence { idle_ms, overdue_ms, presence, .. } = *self.evidence;
+        let Some(commits) = self.seen.logged.commits else { return false };
+        let Some(after_ms) = commits.silent_exit_after_ms else { return false };
+
+        let left_ms = commits.unchanged_ms - after_ms;
+        presence == Presence::Left && left_ms >= 0 && idle_ms - left_ms >= overdue_ms.max(ASSUMED_INTERVAL_MS)
     }
 
     /// Returns whether the members may read without commits by design, as those of a cache do.

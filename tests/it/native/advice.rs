@@ -103,7 +103,8 @@ fn a_group_that_keeps_restarting_is_explained_with_the_record_that_it_is_stuck_a
     assert!(rebalances.len() == 8 && reasons == ["closed"; 4], "{explained}");
     let stuck = &explained["stuck_partitions"][0];
     assert_eq!((&stuck["offset"], &stuck["value"]), (&2.into(), &"x".into()), "{explained}");
-    assert_eq!(explained["next"], "logbus groups reset-offsets g --topic t:0 --to-offset 3 --evict");
+    let skip = "then skip it with `logbus groups reset-offsets g --topic t:0 --to-offset 3 --evict`";
+    assert_eq!(explained["next"], format!("check that the consumer's log names offset 2, {skip}"));
     assert!(run(&broker, "explain group g --sample 0s").out.contains("It rebalanced 8 times in"));
 }
 

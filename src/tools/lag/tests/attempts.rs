@@ -45,6 +45,21 @@ fn a_group_stays_blocked_when_its_consumers_stop_or_start_again() {
 }
 
 #[test]
+fn a_member_that_hangs_and_then_leaves_has_deserted_its_partition() {
+    let is_deserted = |left| at_once(Group::Empty, &stuck(5, 400, &[(3_000, left)]), 400).is_deserted;
+    assert_eq!([is_deserted(100), is_deserted(399)], [true, false]);
+}
+
+#[test]
+fn only_equal_steps_show_that_a_consumer_commits_in_batches() {
+    let batch = |behind: [i64; 4]| {
+        let commits = history([240, 230, 220, 210].into_iter().zip(behind.map(|records| COMMITTED - records)));
+        at_once(Group::Member, &commits, 200).batch
+    };
+    assert_eq!([batch([30, 20, 10, 0]), batch([25, 15, 5, 0]), batch([3, 2, 1, 0])], [Some(10), None, None]);
+}
+
+#[test]
 fn a_crash_loop_is_blocked_in_every_phase() {
     let crashes = [(3_000, 99), (90, 85), (60, 55), (30, 25)];
     assert!(is_blocked(Group::Empty, 100, &crashes));

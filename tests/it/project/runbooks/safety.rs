@@ -177,6 +177,7 @@ fn no_records_are_deleted_once_the_disk_has_grown() {
 fn a_stalled_group_is_reported_however_small_its_lag() {
     let (_broker, operator) = lagging_group();
     let _member = stuck_member(&operator, 5);
+    operator.logbus("groups declare billing --service --limit 2s");
     assert!(wait_until(|| operator.logbus("lag billing --sample 6s").contains("stalled")));
     let ran = operator.expect("consumer-lag", &["billing", "--start-with", "exit 9"], 5, "unresolved");
     assert!(ran.out.contains("does not get past offset 5 of orders-0"), "{}", ran.out);

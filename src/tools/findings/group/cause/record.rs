@@ -5,7 +5,7 @@
 
 use super::super::details::{BlockingRecord, DepartureCause, Details, MarkerRun, Style};
 use super::{Case, Cause, PartitionState, Reason};
-use crate::Fix;
+use crate::{Fix, Next};
 use logbus_lag::{Condition, PROMPT_MS};
 
 /// Returns the record that blocks a group.
@@ -40,7 +40,8 @@ pub(in super::super) fn find(states: &[PartitionState<'_>], details: Details<'_>
     let is_next =
         |run: &&MarkerRun| (&*run.topic, run.partition, run.from) == (first.topic, first.partition, committed);
     let offset = influences.marker_runs.iter().find(is_next).map_or(committed, |run| run.to);
-    Some(BlockingRecord { topic: first.topic.to_owned(), partition: first.partition, offset, committed })
+    let batch = first.assessment.batch;
+    Some(BlockingRecord { topic: first.topic.to_owned(), partition: first.partition, offset, committed, batch })
 }
 
 /// A lag of one may be a commit of the last record's offset instead of the next one.
@@ -82,12 +83,21 @@ fn has_stopped_alone(first: &PartitionState<'_>, states: &[PartitionState<'_>]) 
 }
 
 pub(super) fn cause(case: &Case<'_>, record: &BlockingRecord) -> Cause {
-    let BlockingRecord { topic, partition, offset, .. } = record.clone();
+    let BlockingRecord { topic, partition, offset, batch, .. } = record.clone();
     let consumer =
         case.member_of(case.example).map_or("its consumer".to_owned(), |member| format!("member {}", member.name()));
-    let sentence = format!("{consumer} does not get past offset {offset} of {topic}-{partition}");
 
-    let skip = Fix::SkipRecord { group: case.group.to_owned(), topic, partition, offset };
-    let caution = "the reset skips that record for good, so check the consumer's log first";
-    Cause { record: Some(record.clone()), ..Cause::new(Reason::BlockingRecord, sentence, skip).with_caution(caution) }
+    let cause = if let Some(batch) = batch {
+        let last = offset.saturating_add(batch - 1);
+        let sentence = format!("{consumer} does not get past offsets {offset} to {last} of {topic}-{partition}");
+        let next = format!("it commits {batch} records at a time, so find the offset of the bad one in its log");
+        Cause::new(Reason::BlockingRecord, sentence, next)
+    } else {
+        let sentence = format!("{consumer} does not get past offset {offset} of {topic}-{partition}");
+        let check = Next::from(format!("check that the consumer's log names offset {offset}, then skip it with "));
+        let skip = Fix::SkipRecord { group: case.group.to_owned(), topic, partition, offset };
+        let caution = "it fails there or later in the same poll, and the reset skips that record for good";
+        Cause::new(Reason::BlockingRecord, sentence, check.then(skip)).with_caution(caution)
+    };
+    Cause { record: Some(record.clone()), ..cause }
 }

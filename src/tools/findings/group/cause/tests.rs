@@ -248,6 +248,21 @@ fn a_blocking_record_is_skipped_with_a_caution() {
 }
 
 #[test]
+fn no_single_record_is_skipped_for_a_consumer_that_commits_in_batches() {
+    let batched = Assessment { is_blocked: true, batch: Some(10), ..standstill(Condition::Stalled) };
+    let cause = Scene::with_members(1).add(Some(0), 120, batched).cause();
+    assert_eq!(cause.next.fix(), None);
+    assert!(cause.sentence.unwrap().ends_with("does not get past offsets 40 to 49 of t-0"));
+}
+
+#[test]
+fn a_group_keeps_its_warning_when_its_hung_member_is_evicted() {
+    let deserted = Assessment { is_deserted: true, ..standstill(Condition::Stalled) };
+    let finding = Scene::with_members(1).add(Some(0), 120, deserted).emptied().verdict().findings.remove(0);
+    assert_eq!(finding.id.to_string(), "group-stopped:g");
+}
+
+#[test]
 fn a_first_standstill_gets_no_advice_to_skip_reset_or_restart() {
     let alone = || Scene::with_members(2).stalled(0, 120);
     for scene in [alone(), alone().flowing(0, 2.0, 2.0), alone().stalled(0, 90), alone().stalled(1, 90)] {
@@ -341,7 +356,8 @@ fn a_blocked_group_has_the_same_finding_with_and_without_members() {
 #[test]
 fn a_record_that_was_blamed_needs_no_more_evidence_until_the_offset_moves() {
     let skip = |committed| {
-        let blocked = Some(BlockingRecord { topic: "t".into(), partition: 0, offset: committed, committed });
+        let blocked =
+            Some(BlockingRecord { topic: "t".into(), partition: 0, offset: committed, committed, batch: None });
         Scene { blocked, influences: None, ..Scene::with_members(1).stalled(0, 120).emptied() }.skip()
     };
     assert_eq!([skip(40), skip(39)], [Some((0, 40)), None]);
