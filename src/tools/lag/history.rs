@@ -519,7 +519,7 @@ fn batch(commits: &[Commit]) -> Option<i64> {
     let steps = Vec::from_iter(steps.filter(|step| *step > 0).take(INTERVALS));
 
     // Two equal steps may be chance, and one record with its transaction marker takes two offsets.
-    let &[last @ 3.., _, _, ..] = &steps[..] else { return None };
+    let &[last @ (3..), _, _, ..] = &steps[..] else { return None };
     steps.iter().all(|step| *step == last).then_some(last)
 }
 
