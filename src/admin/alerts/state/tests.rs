@@ -332,7 +332,8 @@ fn a_stored_file_with_partitions_connect_clusters_and_a_teams_mute_opens() {
         is_uncommitted: false,
         reason: None,
     };
-    let next = SuggestedCommand::new("connect list");
+    // A file of that format has only the text.
+    let next = "logbus connect list";
     let outage = Finding::new(Kind::ConnectUnreachable, subject, Severity::Fail, "refused".into(), next);
     let findings =
         [Finding { evidence, ..finding("group-stalled:billing") }, finding("unread-deleted:billing"), outage];

@@ -14,8 +14,10 @@ use logbus_ops::log_dirs::LogDirDescription;
 
 /// A poller follows the growth of a disk's topics from this many percentage points below the limit on.
 const WATCH_MARGIN: f64 = 10.0;
-/// A topic fills a disk by its growth if it needs the free space, or outgrows the largest topic, within this time.
+/// A topic fills a disk by its growth if it needs the free space within this time.
 const GROWTH_HORIZON_SECONDS: i64 = 24 * 3600;
+/// It must also reach a quarter of the largest topic's size within this time. A smaller one has not filled the disk.
+const SIZE_HORIZON_SECONDS: i64 = 3600;
 
 /// The fullest disk of a broker. A poll has only the total, which hides a single full one. Recordings store it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -148,10 +150,11 @@ fn filling_topic(
     let fastest = *all.iter().max_by_key(|(_, _, growth)| *growth)?;
 
     let (_, largest_bytes, _) = largest;
-    let (_, _, rate) = fastest;
-    // On a disk without any space left, a trickle is not the cause.
-    let decisive_bytes = free_bytes.clamp(largest_bytes / 10, largest_bytes).max(1);
-    Some(if rate.unwrap_or(0).saturating_mul(GROWTH_HORIZON_SECONDS) >= decisive_bytes { fastest } else { largest })
+    let (_, bytes, rate) = fastest;
+    let growth_in = |seconds: i64| rate.unwrap_or(0).saturating_mul(seconds);
+    let needs_the_space = growth_in(GROWTH_HORIZON_SECONDS) >= free_bytes.clamp(1, largest_bytes);
+    let is_large = bytes.saturating_add(growth_in(SIZE_HORIZON_SECONDS)) >= largest_bytes / 4;
+    Some(if needs_the_space && is_large { fastest } else { largest })
 }
 
 /// Returns the client IDs that write to a topic on each broker, with their bytes per second.

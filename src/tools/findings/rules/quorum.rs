@@ -14,10 +14,17 @@ pub(super) fn evaluate(input: &Input<'_>, collected: &Collected) -> Outcome {
         return unseen::absent(inspection, Fact::Quorum, CheckId::Quorum, reading);
     };
 
-    // The survey may have seen a broker stop before the polls have.
-    let is_down = |id: i32| inspection.facts.causes.iter().any(|cause| cause.broker == id);
-    let is_explained = |id: i32| is_down(id) || input.earlier.iter().any(|finding| explains(finding, id));
-    outcome(quorum).explained_if(voters_not_following(quorum).into_iter().all(is_explained))
+    let outcome = outcome(quorum);
+    let severity = outcome.findings.first().map(|finding| finding.severity);
+
+    let is_explained =
+        |id: i32| match input.earlier.iter().filter(|finding| explains(finding, id)).map(|f| f.severity).min() {
+            // A drained broker only warns, although the quorum still needs it.
+            Some(of_cause) => Some(of_cause) <= severity,
+            // The survey may have seen a broker stop before the polls have.
+            None => inspection.facts.causes.iter().any(|cause| cause.broker == id),
+        };
+    outcome.explained_if(voters_not_following(quorum).into_iter().all(is_explained))
 }
 
 /// Returns the finding for a quorum with voters that do not follow, whatever the cause.

@@ -168,3 +168,13 @@ fn stored_surveys_with_and_without_the_content_give_their_finding() {
     assert!(matches!(new.next.fix(), Some(Fix::MovePartitions { .. })));
     assert_eq!(serde_json::to_value(&new.evidence).unwrap()["client"], "c");
 }
+
+#[test]
+fn a_small_topic_with_a_trickle_has_not_filled_the_disk() {
+    let usage = |mib: i64| Usage { replicas: 1, bytes: mib << 20 };
+    let topics = BTreeMap::from([("idle".to_owned(), usage(157)), ("small".to_owned(), usage(10))]);
+    let culprit = |rate| filling_topic(&topics, 14 << 20, |topic, _| (topic == "small").then_some(rate)).unwrap().0;
+
+    assert_eq!(culprit(2_000), "idle");
+    assert_eq!(culprit(1 << 20), "small");
+}
