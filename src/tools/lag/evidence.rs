@@ -242,10 +242,13 @@ impl Case<'_> {
 
     fn overdue_ms(&self) -> i64 {
         // The commits of a crash loop show no schedule, and its members do not live until a late one.
-        let Logged { rebalance_loop, commits, .. } = self.seen.logged;
-        let keeps_crashing = rebalance_loop.is_some() && commits.is_some_and(|known| known.failing_after_ms.is_some());
+        rhythm::overdue_ms(self.interval_ms().or(self.keeps_crashing().then_some(0)))
+            .min(self.poll.expectation.limit_ms)
+    }
 
-        rhythm::overdue_ms(self.interval_ms().or(keeps_crashing.then_some(0))).min(self.poll.expectation.limit_ms)
+    fn keeps_crashing(&self) -> bool {
+        let Logged { rebalance_loop, commits, .. } = self.seen.logged;
+        rebalance_loop.is_some() && commits.is_some_and(|known| known.failing_after_ms.is_some())
     }
 
     fn has_consumer(&self) -> bool {
@@ -297,6 +300,8 @@ impl Case<'_> {
             Some(Role::Service) => Duty::Run { for_ms: i64::MAX },
             Some(Role::Job) if expectation.has_deadline => Duty::Run { for_ms: i64::MAX },
             None if self.is_learned_service() => Duty::Run { for_ms: i64::MAX },
+            // Its level must not depend on whether a poll falls between two crashes.
+            None if self.keeps_crashing() => Duty::Run { for_ms: i64::MAX },
             _ if self.has_consumer() => Duty::Run { for_ms: self.run_start_ms().unwrap_or(i64::MAX) },
             Some(Role::Job) => Duty::Rest,
             None if self.unused_ms() >= ABANDONED_MS => Duty::Abandoned,

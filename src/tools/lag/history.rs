@@ -362,10 +362,20 @@ impl GroupHistory {
     /// Returns the longest of the latest intervals, if some of them show a schedule. Members also commit at a rebalance,
     /// so the commits of a deployment do not.
     fn longest_interval_ms(&self, commits: &[Commit]) -> Option<i64> {
-        let is_undisturbed = |pair: &&[Commit]| {
-            let next = self.changes_ms.partition_point(|time| *time < pair[0].time_ms);
-            self.changes_ms.get(next).is_none_or(|time| *time > pair[1].time_ms + REBALANCE_MS)
+        let has_change = |from_ms: i64, to_ms: i64| {
+            let next = self.changes_ms.partition_point(|time| *time < from_ms);
+            self.changes_ms.get(next).is_some_and(|time| *time <= to_ms + REBALANCE_MS)
         };
+        // A stuck consumer commits the same offset again when it is closed, which says nothing about its schedule.
+        let mut commits = commits;
+        while let [.., previous, last] = commits
+            && previous.offset == last.offset
+            && has_change(last.time_ms, last.time_ms)
+        {
+            commits = &commits[..commits.len() - 1];
+        }
+
+        let is_undisturbed = |pair: &&[Commit]| !has_change(pair[0].time_ms, pair[1].time_ms);
         let undisturbed = commits.windows(2).rev().filter(is_undisturbed).take(INTERVALS);
         let scheduled = undisturbed.map(|pair| pair[1].time_ms - pair[0].time_ms).filter(|ms| *ms <= MAX_INTERVAL_MS);
 

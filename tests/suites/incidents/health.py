@@ -53,8 +53,8 @@ def suggested_change(finding: Finding) -> list[str] | None:
 def applying(preview: list[str]) -> list[str]:
     """Returns the arguments that apply what a preview has shown."""
     if "--dry-run" in preview:
-        # A config change that can delete records needs a confirmation.
-        confirmation = ["--execute"] if preview[:2] == ["configs", "set"] else []
+        # A change that can delete records, or cannot be undone, needs a confirmation.
+        confirmation = ["--execute"] if preview[:2] in (["configs", "set"], ["topics", "alter"]) else []
         return [arg for arg in preview if arg != "--dry-run"] + confirmation
     at = preview.index("--") if "--" in preview else len(preview)
     return [*preview[:at], "--yes" if "--evict" in preview else "--execute", *preview[at:]]

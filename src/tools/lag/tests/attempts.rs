@@ -32,6 +32,22 @@ fn after_an_early_restart_the_new_consumer_gets_longer() {
 }
 
 #[test]
+fn the_repeated_commit_of_a_closing_consumer_does_not_lengthen_its_interval() {
+    let commits =
+        [(303, COMMITTED - 3), (302, COMMITTED - 2), (301, COMMITTED - 1), (300, COMMITTED), (280, COMMITTED)];
+    let mut history = history(commits);
+    history.create();
+    assert!(at_once(Group::Member, &with_runs(history, &[(3_000, 280), (279, -1)]), 300).is_blocked);
+}
+
+#[test]
+fn a_crash_loop_beyond_the_limit_fails_between_two_crashes_too() {
+    let crashes = Vec::from_iter((1..=40).rev().map(|cycle| (cycle * 30, cycle * 30 - 5)));
+    let history = stuck(5, 1_210, &[&[(1_300, 1_209)], &crashes[..]].concat());
+    assert_eq!(at_once(Group::Empty, &history, 1_210).status(), Status::Fail);
+}
+
+#[test]
 fn a_consumer_that_starts_after_a_long_stop_is_not_blocked() {
     assert!(!is_blocked(Group::Member, 2_000, &[(3_000, 2_000), (60, -1)]));
 }

@@ -11,7 +11,9 @@ class RevokedReadAcl(Incident):
 
     title = "A consumer loses the Read ACL on its topic"
     source = Source("Recurring questions in the clients' issue trackers")
-    causes = (Cause(*(f"{kind}:auditing" for kind in GROUP_KINDS), reason="missing-acl", mentions="User:app"),)
+    # A logbus broker reports the denials themselves.
+    causes = (Cause("producer-refused:auditing-reader", *(f"{kind}:auditing" for kind in GROUP_KINDS), mentions="User:app"),)
+    true_reasons = ("missing-acl",)
     develops_in_s = LAG_NOTICED_S
     ends_with_command = True
     is_from_trial = True
