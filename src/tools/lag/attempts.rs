@@ -8,7 +8,7 @@ use crate::logged::schedule_ms;
 use crate::rhythm::overdue_ms;
 
 /// This many members that came and left one after the other are a crash loop. Two deployments leave only two.
-const CRASHES: usize = 3;
+pub(crate) const CRASHES: usize = 3;
 /// The time that a healthy consumer may need from joining to its first commit.
 const SLOW_START_MS: i64 = 2 * 60_000;
 

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use crate::attempts::CRASHES;
 use crate::evidence::{Case, Evidence, Presence};
 use crate::history::MAX_RESETS;
 use crate::logged::schedule_ms;
@@ -35,6 +36,8 @@ pub struct GroupState {
     usual_members: usize,
     /// When the group last got its first member, and for how long it had been empty.
     joined: Option<(i64, i64)>,
+    /// When it last got its first member after it was empty, the earliest time first.
+    restarts: [Option<i64>; CRASHES],
     /// When it first got a member after its last commit.
     resumed_at: Option<i64>,
     /// The number of polls that saw a commit since the last member left.
@@ -88,6 +91,8 @@ impl GroupState {
             Some((0, since)) if poll.members > 0 => {
                 self.joined = Some((poll.at, poll.at - since));
                 self.resumed_at.get_or_insert(poll.at);
+                self.restarts[0] = Some(poll.at);
+                self.restarts.rotate_left(1);
             }
             None if poll.members > 0 => self.joined = Some((poll.at, 0)),
             _ => {}
@@ -161,7 +166,8 @@ impl GroupState {
             }
         }
 
-        let group = rules::Group::of(poll, &all, self.last_failure.unwrap_or(LastFailure::at(poll)));
+        let keeps_restarting = self.restarts[0].is_some_and(|then| poll.at - then <= poll.expectation.limit_ms);
+        let group = rules::Group::of(poll, &all, self.last_failure.unwrap_or(LastFailure::at(poll)), keeps_restarting);
         let mut is_never_committed = Vec::with_capacity(all.len());
         for partitions in poll.partitions.chunk_by(|a, b| a.topic == b.topic) {
             let never_commits = group.never_commits(&all[is_never_committed.len()..][..partitions.len()]);

@@ -41,6 +41,8 @@ pub(crate) struct Group {
     /// Whether its members have their final partitions.
     has_assignment: bool,
     is_rebalancing: bool,
+    /// Whether polls have seen a crash loop within the limit.
+    keeps_restarting: bool,
     is_share: bool,
     /// Whether its role or its limit has changed since it last failed.
     is_redeclared: bool,
@@ -48,7 +50,12 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    pub(crate) fn of(poll: &GroupPoll<'_>, evidence: &[Evidence], last_failure: LastFailure) -> Group {
+    pub(crate) fn of(
+        poll: &GroupPoll<'_>,
+        evidence: &[Evidence],
+        last_failure: LastFailure,
+        keeps_restarting: bool,
+    ) -> Group {
         let is_running = evidence.iter().any(|evidence| evidence.presence == Presence::Member);
         let is_read = |evidence: &Evidence| match evidence.presence {
             Presence::Member | Presence::OnlyCommits => true,
@@ -65,6 +72,7 @@ impl Group {
             is_running,
             has_assignment: poll.has_assignment(),
             is_rebalancing: is_rebalancing(poll.state),
+            keeps_restarting,
             is_share: poll.is_share,
             is_redeclared: last_failure.expectation != poll.expectation,
             since_failure_ms: poll.at - last_failure.at,
@@ -381,9 +389,10 @@ impl Rules<'_> {
 
     /// Returns whether the members may read without commits by design, as those of a cache do.
     fn may_never_commit(&self) -> bool {
-        let Group { expectation, has_commits, is_share, .. } = self.group;
+        let Group { expectation, has_commits, is_share, keeps_restarting, .. } = self.group;
         let is_declared = expectation.role.is_some() || expectation.is_explicit;
-        let is_steady = self.evidence.presence == Presence::Member && self.seen.logged.rebalance_loop.is_none();
+        let is_in_loop = keeps_restarting || self.seen.logged.rebalance_loop.is_some();
+        let is_steady = self.evidence.presence == Presence::Member && !is_in_loop;
         is_steady && !has_commits && !is_share && !is_declared && !self.seen.is_held
     }
 
@@ -421,7 +430,13 @@ impl Rules<'_> {
     fn with_progress(&self) -> Condition {
         let evidence = self.evidence;
         let consumer = self.consumer.trends;
-        let grows = |own: Trends| own.lasting.grows_clearly() && own.recent.grows() && consumer.recent.grows();
+        let grows = |own: Trends| {
+            // A short sample of one partition may have too few records to rule out chance.
+            let together = Rates { window_ms: own.lasting.window_ms, ..consumer.lasting };
+            let is_clear = own.lasting.grows_clearly() || own.lasting.grows() && together.grows_clearly();
+            is_clear && own.recent.grows() && consumer.recent.grows()
+        };
+
         match evidence.trends {
             _ if evidence.since_progress_ms.is_none() && evidence.wait_ms >= evidence.overdue_ms => Condition::Pending,
             _ if self.is_over_limit() && self.awaits_turn() && self.consumer.lacks_rate => Condition::Pending,

@@ -332,8 +332,7 @@ fn a_stored_file_with_partitions_connect_clusters_and_a_teams_mute_opens() {
         is_uncommitted: false,
         reason: None,
     };
-    // A file of that format has only the text.
-    let next = "logbus connect list";
+    let next = SuggestedCommand::new("connect list");
     let outage = Finding::new(Kind::ConnectUnreachable, subject, Severity::Fail, "refused".into(), next);
     let findings =
         [Finding { evidence, ..finding("group-stalled:billing") }, finding("unread-deleted:billing"), outage];
@@ -343,7 +342,11 @@ fn a_stored_file_with_partitions_connect_clusters_and_a_teams_mute_opens() {
     let mute = Mute::new("*:billing", START, Duration::from_secs(3_600), "", START).unwrap();
     daemon.state.add_mute(Mute { only: vec![crate::MutedSubject(Subject::Group("billing".into()))], ..mute }).unwrap();
     daemon.restart();
-    assert_eq!(State::decode(&std::fs::read(path).unwrap(), &daemon.policy).unwrap(), daemon.state);
+    let mut stored = State::decode(&std::fs::read(path).unwrap(), &daemon.policy).unwrap();
+    for state in [&mut stored, &mut daemon.state] {
+        state.tracker.firing.sort_by_key(|alert| alert.problem.id.clone());
+    }
+    assert_eq!(stored, daemon.state);
     assert!(daemon.state.tracker.firing.iter().any(|alert| alert.is_effect && alert.problem.partition.is_some()));
     let uncommitted = std::fs::read(path.replace("teams", "uncommitted")).unwrap();
     let firing = State::decode(&uncommitted, &daemon.policy).unwrap().tracker.firing;

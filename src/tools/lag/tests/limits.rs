@@ -78,6 +78,29 @@ fn a_partition_may_wait_for_its_consumer_only_if_that_drains_both_in_time() {
 }
 
 #[test]
+fn a_short_sample_of_all_partitions_of_a_consumer_shows_that_it_falls_behind() {
+    let sampled = |count: i32| {
+        let history = regular(1, 0, 2);
+        let at = |ms: i64, consumed: i64, arrived: i64| {
+            let seen = partition(Group::Member, &history, 100);
+            let offsets = seen.offsets.map(|offsets| Offsets {
+                committed: Some(COMMITTED + consumed),
+                end: COMMITTED + 400 + arrived,
+                lag: 400 + arrived - consumed,
+                ..offsets
+            });
+            let seen = PartitionPoll { offsets, estimated_in_rate: Some(3.6), ..seen };
+            poll(ms, (0..count).map(|partition| PartitionPoll { partition, ..seen }).collect())
+        };
+
+        let mut state = GroupState::default();
+        state.observe(&at(0, 0, 0));
+        state.observe(&at(5_000, 10, 18))[0].condition
+    };
+    assert_eq!([sampled(1), sampled(3)], [Ok, FallingBehind]);
+}
+
+#[test]
 fn a_waiting_partition_does_not_fail_without_a_measured_rate() {
     let verdict = in_turn(1_000, None)[1];
     assert_eq!((verdict.condition, verdict.failure, verdict.doubt), (Pending, None, Some(Doubt::Unproven)));
