@@ -23,7 +23,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const MAX_REFERENCES: usize = 1_000;
 /// Number of requests that a listing has in flight.
 pub(crate) const CONCURRENCY: usize = 8;
-/// The number of subjects to request at once. Apicurio filters a page after it has cut it, so that the length of a
+/// The number of subjects or versions to request at once. Apicurio filters a page after it has cut it, so that the length of a
 /// page does not show where the next one starts. It accepts any limit, though.
 const PAGE_SIZE: usize = 1_000_000;
 /// The number of artifacts that Apicurio considers by default. Before it could page, it listed no more, and then
@@ -33,6 +33,14 @@ const APICURIO_MAX_SUBJECTS: usize = 1_000;
 const APICURIO_SUSPECT_SUBJECTS: usize = 900;
 /// The number of versions that Apicurio lists of a subject, with or without paging. It leaves out the newest.
 const APICURIO_MAX_VERSIONS: usize = 500;
+
+/// All pages of a list.
+struct Pages<T> {
+    items: BTreeSet<T>,
+    /// The server that returned the last page.
+    url: String,
+    last_page_size: usize,
+}
 
 /// The way in which requests reach a registry.
 pub trait Exchange: Send + Sync {
@@ -137,31 +145,37 @@ impl RegistryClient {
     pub async fn list_subjects(&self, with_deleted: bool) -> Result<Partial<Vec<String>>> {
         let mut shortfalls = Vec::new();
         let path = format!("/subjects?deleted={with_deleted}");
-        let mut subjects = self.get_pages(&path).await?.report_to(&mut shortfalls);
+        let mut subjects = self.get_subjects(&path).await?.report_to(&mut shortfalls);
 
         // A registry without contexts ignores the wildcard or takes it for a prefix, and returns nothing more.
-        let all_contexts = self.get_pages(&format!("{path}&subjectPrefix=%3A%2A%3A")).await?;
+        let all_contexts = self.get_subjects(&format!("{path}&subjectPrefix=%3A%2A%3A")).await?;
         subjects.append(&mut all_contexts.report_to(&mut shortfalls));
 
         shortfalls.dedup();
         Ok(Partial::new(Vec::from_iter(subjects), shortfalls))
     }
 
-    /// Requests pages of subjects until one has nothing new. A registry may lower the limit, or ignore the offset.
-    async fn get_pages(&self, path: &str) -> Result<Partial<BTreeSet<String>>> {
-        let mut subjects = BTreeSet::new();
+    /// Requests pages until one has nothing new. A registry may lower the limit, or ignore the offset.
+    async fn get_pages<T: DeserializeOwned + Ord>(&self, path: &str) -> Result<Pages<T>> {
+        let mut items = BTreeSet::new();
         let mut offset = 0;
-        let (url, last_page_size) = loop {
+
+        loop {
             let request = Request::new(Method::GET, format!("{path}&offset={offset}&limit={PAGE_SIZE}"));
-            let (url, page): (String, Vec<String>) = self.send_to_any(request).await?;
-            let page_size = page.len();
-            let known = subjects.len();
-            subjects.extend(page);
-            if subjects.len() == known {
-                break (url, page_size);
+            let (url, page): (String, Vec<T>) = self.send_to_any(request).await?;
+            let last_page_size = page.len();
+            let known = items.len();
+
+            items.extend(page);
+            if items.len() == known {
+                return Ok(Pages { items, url, last_page_size });
             }
-            offset += page_size;
-        };
+            offset += last_page_size;
+        }
+    }
+
+    async fn get_subjects(&self, path: &str) -> Result<Partial<BTreeSet<String>>> {
+        let Pages { items: subjects, url, last_page_size } = self.get_pages(path).await?;
 
         // Only a registry that cannot page repeats a page.
         let shortfall = match last_page_size {
@@ -230,7 +244,8 @@ impl RegistryClient {
     /// Returns the version numbers of a subject, which has none if it does not exist.
     pub async fn version_numbers(&self, subject: &str, with_deleted: bool) -> Result<Vec<i32>> {
         let path = format!("/subjects/{}/versions?deleted={with_deleted}", subject_path(subject)?);
-        let mut numbers: Vec<i32> = optional(self.get(path).await)?.unwrap_or_default();
+        let pages = optional(self.get_pages::<i32>(&path).await)?;
+        let mut numbers = Vec::from_iter(pages.into_iter().flat_map(|pages| pages.items));
         if numbers.len() != APICURIO_MAX_VERSIONS {
             return Ok(numbers);
         }

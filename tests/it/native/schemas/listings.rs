@@ -23,7 +23,7 @@ struct Registry {
 }
 
 impl Registry {
-    /// Returns the body for a request. A listing has at most 1,000 subjects or 500 versions.
+    /// Returns the body for a request. A listing has at most 1,000 subjects or 500 versions, and a page 100.
     fn respond(self, target: &str) -> Option<Value> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         if path == "/apis/registry/v2/search/artifacts" {
@@ -39,6 +39,7 @@ impl Registry {
         Some(match Vec::from_iter(path.split('/').skip(1))[..] {
             ["subjects"] => names.skip(offset).take(1_000).collect(),
             ["schemas"] => names.map(|name| version(&name, self.versions)).collect(),
+            ["subjects", _, "versions"] if self.can_page => (1..=self.versions).skip(offset).take(100).collect(),
             ["subjects", _, "versions"] => (1..=self.versions).take(500).collect(),
             ["subjects", name, "versions", "latest"] => version(name, self.versions),
             ["subjects", name, "versions", number] => version(name, number.parse().unwrap()),
@@ -96,8 +97,11 @@ fn a_read_is_repeated_after_a_few_transient_errors() {
 
 #[test]
 fn the_versions_that_a_registry_does_not_list_are_found() {
-    let listed = Registry { subjects: 1, versions: 503, ..Registry::default() }.run("schemas list s0 -o name");
-    assert_eq!((listed.code, listed.out.lines().count()), (0, 503), "{}", listed.err);
+    for can_page in [false, true] {
+        let registry = Registry { subjects: 1, versions: 503, can_page, ..Registry::default() };
+        let listed = registry.run("schemas list s0 -o name");
+        assert_eq!((listed.code, listed.out.lines().count()), (0, 503), "{}", listed.err);
+    }
 }
 
 #[test]
