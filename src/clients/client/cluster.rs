@@ -86,8 +86,6 @@ struct Inner {
     expects_no_elections: AtomicBool,
     zookeeper: tokio::sync::Mutex<ZooKeeperProbe>,
     denials: Denials,
-    /// Notified when a listing of all topics has been cached.
-    listed: tokio::sync::Notify,
 }
 
 /// A handle to a cluster. Clones share connections and cached metadata. Creating one does no I/O.
@@ -128,7 +126,6 @@ impl Cluster {
                 expects_no_elections: AtomicBool::new(false),
                 zookeeper: tokio::sync::Mutex::default(),
                 denials: Denials::default(),
-                listed: tokio::sync::Notify::new(),
             }),
             is_polling: false,
         }
@@ -414,11 +411,6 @@ impl Cluster {
             }
         }
         cache.times.record(topics, &metadata, sent_at);
-        drop(cache);
-
-        if matches!(topics, Topics::All) {
-            self.inner.listed.notify_waiters();
-        }
         Ok(metadata)
     }
 
@@ -458,11 +450,6 @@ impl Cluster {
             Some(topic) => Err(ClientError::refused(name, topic.error, None)),
             None => Err(ClientError::refused(name, ErrorCode::UnknownTopicOrPartition, None)),
         }
-    }
-
-    /// Waits until another request through this handle has listed all topics. It sends nothing itself.
-    pub fn next_topic_listing(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.inner.listed.notified())
     }
 
     /// Returns whether the cached metadata has a topic, with or without leaders.
