@@ -50,6 +50,22 @@ pub struct DiskContent {
     pub bytes_per_second: Option<i64>,
     /// The client ID that writes most to it. Only logbus brokers report that.
     pub client: Option<String>,
+    /// The used space outside the partitions of the log directory, if that is most of it.
+    pub other_bytes: Option<i64>,
+}
+
+/// The free space of a disk, and the used space above its limit.
+#[derive(Clone, Copy, Debug)]
+struct Space {
+    free_bytes: i64,
+    excess_bytes: i64,
+}
+
+impl Space {
+    fn of(dir: &LogDirDescription, limit: f64) -> Space {
+        let excess_bytes = -relief::space_below(dir, limit).unwrap_or(0);
+        Space { free_bytes: dir.usable_bytes.unwrap_or(0), excess_bytes }
+    }
 }
 
 /// The replicas of one topic on a disk.
@@ -108,8 +124,9 @@ pub(super) fn explain(collected: &Collected, limit: f64, memory: &mut Memory) ->
             before.growth(&key, topic, usage, facts.now_ms).or_else(|| reported_growth(collected, topic, usage))
         };
         if disk.is_above(limit)
-            && let Some((topic, bytes, growth)) = filling_topic(&topics, dir.usable_bytes.unwrap_or(0), growth)
+            && let Some((topic, bytes, growth)) = filling_topic(&topics, Space::of(dir, limit), growth)
         {
+            disk.content.other_bytes = other_bytes(dir);
             disk.content.topic = Some(topic.to_owned());
             disk.content.topic_bytes = Some(bytes);
             disk.content.bytes_per_second = growth;
@@ -138,10 +155,15 @@ fn usage_by_topic(dir: &LogDirDescription, metadata: &Metadata) -> BTreeMap<Stri
     topics.into_iter().map(|(topic, usage)| (topic.to_owned(), usage)).collect()
 }
 
+fn other_bytes(dir: &LogDirDescription) -> Option<i64> {
+    let own: i64 = dir.replicas.iter().map(|replica| replica.size.max(0)).fold(0, i64::saturating_add);
+    Some(dir.total_bytes? - dir.usable_bytes? - own).filter(|other| *other > own)
+}
+
 /// Returns the topic that fills a disk, with its size and its growth.
 fn filling_topic(
     topics: &BTreeMap<String, Usage>,
-    free_bytes: i64,
+    space: Space,
     growth: impl Fn(&str, Usage) -> Option<i64>,
 ) -> Option<(&str, i64, Option<i64>)> {
     let with_records = topics.iter().filter(|(_, usage)| usage.bytes > 0);
@@ -152,8 +174,9 @@ fn filling_topic(
     let (_, largest_bytes, _) = largest;
     let (_, bytes, rate) = fastest;
     let growth_in = |seconds: i64| rate.unwrap_or(0).saturating_mul(seconds);
-    let needs_the_space = growth_in(GROWTH_HORIZON_SECONDS) >= free_bytes.clamp(1, largest_bytes);
-    let is_large = bytes.saturating_add(growth_in(SIZE_HORIZON_SECONDS)) >= largest_bytes / 4;
+    let needs_the_space = growth_in(GROWTH_HORIZON_SECONDS) >= space.free_bytes.clamp(1, largest_bytes);
+    let will_be_large = bytes.saturating_add(growth_in(SIZE_HORIZON_SECONDS)) >= largest_bytes / 4;
+    let is_large = will_be_large && bytes >= space.excess_bytes;
     Some(if needs_the_space && is_large { fastest } else { largest })
 }
 

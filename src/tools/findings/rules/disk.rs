@@ -61,9 +61,12 @@ fn finding(broker: i32, used_percent: f64, impact: Impact, disk: Option<&Disk>) 
     let content = disk.map(|disk| disk.content.clone()).unwrap_or_default();
     let cause = format!("the disk of broker {broker} is {used_percent:.0}% full");
     let next = next(disk.and_then(|disk| disk.fix.as_ref()));
+    let other = content
+        .other_bytes
+        .map(|bytes| format!("{} on the disk are outside the partitions of this log directory", format::size(bytes)));
 
     Finding {
-        effects: effects(impact, "out of sync").into_iter().chain(describe(&content)).collect(),
+        effects: effects(impact, "out of sync").into_iter().chain(other).chain(describe(&content)).collect(),
         evidence: Evidence::Disk { used_percent, impact, content },
         ..Finding::new(Kind::DiskFull, Subject::Broker(broker), Severity::Fail, cause, next)
     }

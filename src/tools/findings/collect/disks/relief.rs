@@ -30,6 +30,8 @@ struct Case<'a> {
     /// The space to free for that.
     excess_bytes: i64,
     min_relief_bytes: i64,
+    /// The space that a deletion has to free, so that the disk is below its limit.
+    min_deleted_bytes: i64,
     free_bytes: i64,
 }
 
@@ -53,6 +55,7 @@ pub(super) fn choose(collected: &Collected, disk: &Disk, dir: &LogDirDescription
         goal,
         excess_bytes: -space_below(dir, goal)?,
         min_relief_bytes: (dir.total_bytes? * MIN_RELIEF / 100).max(1),
+        min_deleted_bytes: -space_below(dir, limit)?,
         free_bytes: dir.usable_bytes?,
     };
     case.best_move(inspection).or_else(|| {
@@ -62,7 +65,7 @@ pub(super) fn choose(collected: &Collected, disk: &Disk, dir: &LogDirDescription
 }
 
 /// Returns the bytes that a disk can take until it is so many percent full.
-fn space_below(dir: &LogDirDescription, percent: f64) -> Option<i64> {
+pub(super) fn space_below(dir: &LogDirDescription, percent: f64) -> Option<i64> {
     Some(dir.usable_bytes? - (dir.total_bytes? as f64 * (1.0 - percent / 100.0)) as i64)
 }
 
@@ -113,7 +116,7 @@ impl Case<'_> {
         (partitions, total)
     }
 
-    /// Returns a `retention.bytes` that frees the excess, or as much as it can while a tenth of the records stay.
+    /// Returns a `retention.bytes` that frees the excess, or at least ends the finding while a tenth of the records stay.
     fn size_limit(&self, config: &TopicConfig, is_growing: bool) -> Option<Fix> {
         // A compacted topic holds state, and the local segments of a tiered one have their own limit.
         if !config.has_delete || config.is_compacted || config.is_tiered || INTERNAL_TOPICS.contains(&self.topic) {
@@ -133,7 +136,7 @@ impl Case<'_> {
         let limit_with = |segment_bytes: i64| whole_mib((share - segment_bytes).max(largest / 10));
         let is_effective = |limit: i64, segment_bytes: i64| {
             let freed: i64 = self.replicas.iter().map(|(_, bytes)| (bytes - limit - segment_bytes).max(0)).sum();
-            freed >= self.min_relief_bytes
+            freed >= self.min_relief_bytes.max(self.min_deleted_bytes)
         };
         let topic = self.topic.to_owned();
 

@@ -66,7 +66,7 @@ const LOGS: [(&str, i32, i64); 2] = [("logs", 0, 30 * GIB), ("logs", 1, 20 * GIB
 #[test]
 fn a_topic_that_grows_fast_is_named_with_its_client_and_otherwise_the_largest() {
     let named = |rate| {
-        let collected = cluster(&[("logs", 0, 60 * GIB), ("new", 0, 5 * GIB)], 90, "");
+        let collected = cluster(&[("logs", 0, 60 * GIB), ("new", 0, 6 * GIB)], 90, "");
         let DiskContent { topic, client, .. } = full_disk(&with_writer(collected, "new", rate)).content;
         (topic.unwrap(), client)
     };
@@ -84,8 +84,8 @@ fn a_poller_sees_the_growth_on_any_broker() {
         explain(&collected, 85.0, &mut memory).remove(0).content
     };
 
-    assert_eq!(content_at(0, GIB).topic.as_deref(), Some("logs"));
-    let content = content_at(15_000, GIB + 60 * MIB);
+    assert_eq!(content_at(0, 6 * GIB).topic.as_deref(), Some("logs"));
+    let content = content_at(15_000, 6 * GIB + 60 * MIB);
     assert_eq!((content.topic.as_deref(), content.bytes_per_second), (Some("new"), Some(4 * MIB)));
 }
 
@@ -119,12 +119,12 @@ fn without_space_elsewhere_a_size_limit_frees_the_excess_in_whole_segments() {
 
 #[test]
 fn a_segment_that_defeats_the_limit_is_made_smaller_if_new_records_can_roll_it() {
-    let one_segment = || cluster(&[("new", 0, 2 * GIB - MIB)], 80, "segment.bytes=2147483647");
+    let one_segment = || cluster(&[("new", 0, 8 * GIB - MIB)], 80, "segment.bytes=8589934592");
 
     assert_eq!(fix_of(&one_segment()), None);
     assert_eq!(
         fix_of(&with_writer(one_segment(), "new", MIB)).unwrap(),
-        "logbus configs set --topic new retention.bytes=213909504 segment.bytes=53477376 --dry-run"
+        "logbus configs set --topic new retention.bytes=858783744 segment.bytes=213909504 --dry-run"
     );
 }
 
@@ -170,11 +170,15 @@ fn stored_surveys_with_and_without_the_content_give_their_finding() {
 }
 
 #[test]
-fn a_small_topic_with_a_trickle_has_not_filled_the_disk() {
-    let usage = |mib: i64| Usage { replicas: 1, bytes: mib << 20 };
-    let topics = BTreeMap::from([("idle".to_owned(), usage(157)), ("small".to_owned(), usage(10))]);
-    let culprit = |rate| filling_topic(&topics, 14 << 20, |topic, _| (topic == "small").then_some(rate)).unwrap().0;
+fn a_topic_that_is_smaller_than_the_excess_has_not_filled_the_disk() {
+    let collected = cluster(&[("logs", 0, 80 * GIB), ("new", 0, 3 * GIB)], 90, "");
+    let disk = full_disk(&with_writer(collected, "new", 10 * MIB));
+    assert_eq!((disk.content.topic.as_deref(), disk.content.other_bytes), (Some("logs"), None));
+}
 
-    assert_eq!(culprit(2_000), "idle");
-    assert_eq!(culprit(1 << 20), "small");
+#[test]
+fn other_files_are_named_and_no_deletion_is_offered_that_cannot_end_the_finding() {
+    let collected = cluster(&[("new", 0, 3 * GIB)], 90, "segment.bytes=1048576");
+    let disk = full_disk(&with_writer(collected, "new", MIB));
+    assert_eq!((disk.content.other_bytes, disk.fix), (Some(87 * GIB), None));
 }
