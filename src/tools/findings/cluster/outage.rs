@@ -116,6 +116,12 @@ fn advice(broker: &DownBroker, snapshot: &Snapshot) -> Next {
     let is_long = broker.since.is_some_and(|since| snapshot.now_ms.saturating_sub(since.ms) >= MAX_RESTART_MS);
     let has_just_stopped = !is_long && broker.since.is_some_and(|since| !since.or_earlier);
 
+    let decommission = SuggestedCommand::new("brokers decommission").arg(id);
+    if broker.is_fenced() && broker.cause.replicas == 0 {
+        let next = Next::from("it has no replicas; if it is gone for good, run ").then(decommission);
+        return next.then(format!("; otherwise start broker {id}"));
+    }
+
     let mut next = Next::from(format!("start broker {id}"));
     if is_long {
         next = next.then(", or restart it if it hangs");
@@ -127,7 +133,7 @@ fn advice(broker: &DownBroker, snapshot: &Snapshot) -> Next {
         next = next.then("; if it stays down, move its replicas with ").then(Fix::DrainBroker { broker: id });
     }
     if broker.is_fenced() && !has_just_stopped {
-        next = next.then("; if it is gone for good, run ").then(SuggestedCommand::new("brokers decommission").arg(id));
+        next = next.then("; if it is gone for good, run ").then(decommission);
     }
     next
 }
@@ -229,6 +235,16 @@ mod tests {
             format!("start broker 3, or restart it if it hangs{decommission}")
         );
         assert!(!next(Outage::Unreachable, 600_000, false).contains("decommission"));
+    }
+
+    #[test]
+    fn a_drained_broker_is_offered_its_decommission_first() {
+        let drained = DownBroker { cause: Cause { broker: 3, ..Cause::default() }, ..stopped(3, Outage::Fenced) };
+        let found = snapshot(NodeFacts { down: vec![drained], ..NodeFacts::default() }).evaluate().findings.remove(0);
+
+        let expected =
+            "it has no replicas; if it is gone for good, run `logbus brokers decommission 3`; otherwise start broker 3";
+        assert_eq!(found.next.to_string(), expected);
     }
 
     #[test]
