@@ -35,7 +35,7 @@ async function openProblem(daemon, id) {
 }
 
 /** Starts a consumer that tries the record `poison` again and again, and stays in its group meanwhile. */
-async function startConsumer(sandbox, { kafka }) {
+async function startConsumer(sandbox, { kafka }, autoCommitThreshold) {
   const timeouts = { connectionTimeout: WAIT_MS, requestTimeout: WAIT_MS };
   const client = new Kafka({ brokers: [kafka], logLevel: logLevel.NOTHING, ...timeouts });
   const consumer = client.consumer({ groupId: "billing", heartbeatInterval: 500, maxWaitTimeInMs: 200 });
@@ -46,31 +46,52 @@ async function startConsumer(sandbox, { kafka }) {
   await consumer.subscribe({ topic: "orders", fromBeginning: true });
   await consumer.run({
     eachBatchAutoResolve: false,
-    async eachBatch({ batch, resolveOffset, heartbeat }) {
+    autoCommitThreshold,
+    async eachBatch({ batch, resolveOffset, commitOffsetsIfNecessary, heartbeat }) {
       for (const { value, offset } of batch.messages) {
         if (String(value) === "poison") return new Promise((resolve) => setTimeout(resolve, 200)).then(heartbeat);
         processed.push(String(value));
         resolveOffset(offset);
+        await commitOffsetsIfNecessary();
       }
     },
   });
   return { processed, stop: () => consumer.disconnect() };
 }
 
-/** Starts a cluster whose group `billing` does not get past offset 2, and opens that problem. */
-async function blockedGroup(sandbox) {
+/** Starts a cluster whose group `billing` does not get past offset 3. It commits so many records at a time. */
+async function startGroup(sandbox, autoCommitThreshold) {
   const [node] = await sandbox.cluster("shop", 1);
   const run = (line, input) => sandbox.run(`${line} -C shop`, input);
   await run("topics create orders -p 1");
   await run("groups declare billing --service --limit 5s");
   const daemon = await sandbox.admin("-C shop");
 
-  const consumer = await startConsumer(sandbox, node);
-  await run("produce orders", "first\nsecond\npoison\nfourth\nfifth\n");
-  await openProblem(daemon, "group-stalled:billing");
-  await see("The blocking record is at offset 2 of orders-0");
+  const consumer = await startConsumer(sandbox, node, autoCommitThreshold);
+  await run("produce orders", "first\nsecond\nthird\npoison\nfifth\n");
   return { daemon, consumer };
 }
+
+/** Starts such a group that commits each record, and opens its problem. */
+async function blockedGroup(sandbox) {
+  const { daemon, consumer } = await startGroup(sandbox, 1);
+  await openProblem(daemon, "group-stalled:billing");
+  await see("The blocking record is at offset 3 of orders-0");
+  return { daemon, consumer };
+}
+
+test("a user skips a record that is not known to be the bad one from the page of its group", async (sandbox) => {
+  const { daemon, consumer } = await startGroup(sandbox, 50);
+  const blocked = async () => (await status(daemon)).problems.find(({ cause }) => cause.includes("does not get past"));
+  await until("the group is blocked", blocked);
+  assert.equal((await blocked()).fix, null);
+
+  await go(daemon, "/groups/billing");
+  await see("poison", page.locator(".stuck"));
+  await assertSound("a record that may block its group");
+  await act("Skip this record…", null, /--to-offset 4/);
+  await eventually("the consumer goes on", async () => assert.ok(consumer.processed.includes("fifth")));
+});
 
 test("a record of a running consumer is skipped", async (sandbox) => {
   const { consumer } = await blockedGroup(sandbox);
@@ -79,7 +100,7 @@ test("a record of a running consumer is skipped", async (sandbox) => {
   await assertSound("a blocking record");
 
   await press("Skip the record…");
-  await preview(null, /logbus groups reset-offsets billing --topic orders:0 --to-offset 3/);
+  await preview(null, /logbus groups reset-offsets billing --topic orders:0 --to-offset 4/);
   await assertSound("the preview of a skip");
   await confirm();
   await done();
@@ -105,8 +126,8 @@ test("a blocked preview checks again, and a stopped consumer does not end its pr
   const members = async () => (await (await fetch(`${daemon.url}/api/clusters/shop/groups`)).json())[0].members;
   await until("the daemon sees no member", async () => (await members()) === 0);
   await open(page, problem);
-  await see("The blocking record is at offset 2 of orders-0");
-  await act("Skip the record…", null, /--to-offset 3/);
+  await see("The blocking record is at offset 3 of orders-0");
+  await act("Skip the record…", null, /--to-offset 4/);
 });
 
 test("a dead broker is drained", async (sandbox) => {

@@ -127,8 +127,8 @@ pub struct Assessment {
     pub is_blocked: bool,
     /// Whether the last member had stopped committing while records waited, and has then left.
     pub is_deserted: bool,
-    /// The number of records that the consumer commits at a time, if that is always the same.
-    pub batch: Option<i64>,
+    /// Whether the consumer is known to have stopped at its committed offset, and not at a later record.
+    pub is_position_known: bool,
     /// The time for which records are known to have waited without progress.
     pub idle_ms: i64,
     /// The time since the committed offset last changed, if that is known.

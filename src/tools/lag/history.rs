@@ -505,7 +505,8 @@ impl Summary<'_> {
             longest_interval_ms: self.history.longest_interval_ms(commits).or(of_group),
             progress: (progress.0 > 0 && progress.1 >= 1_000).then_some(progress),
             has_advanced: commits[0].offset < committed,
-            batch: batch(commits),
+            repeated_after_ms: Some(last.time_ms - reached.time_ms).filter(|ms| *ms > 0),
+            commits_each_record: commits_each_record(commits),
             ..Commits::default()
         })
     }
@@ -523,14 +524,10 @@ fn last_progress(commits: &[Commit], limit_ms: i64) -> Option<Commit> {
     Some(last)
 }
 
-/// Returns the number of records by which each of the latest commits advanced, if that shows batches.
-fn batch(commits: &[Commit]) -> Option<i64> {
+fn commits_each_record(commits: &[Commit]) -> bool {
     let steps = commits.windows(2).rev().map(|pair| pair[1].offset.saturating_sub(pair[0].offset));
     let steps = Vec::from_iter(steps.filter(|step| *step > 0).take(INTERVALS));
-
-    // Two equal steps may be chance, and one record with its transaction marker takes two offsets.
-    let &[last @ (3..), _, _, ..] = &steps[..] else { return None };
-    steps.iter().all(|step| *step == last).then_some(last)
+    steps.len() > 1 && steps.iter().all(|step| *step == 1)
 }
 
 /// Returns the commits from the last move backward on. What came before says nothing about the consumer that runs now.

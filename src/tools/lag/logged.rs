@@ -78,9 +78,12 @@ pub struct Commits {
     /// The last member left this long after the last progress, and had stopped committing well before.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_exit_after_ms: Option<i64>,
-    /// The number of records that each of the latest commits advanced by, if the consumer commits in batches.
+    /// The same offset was last committed again this long after the last progress.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub batch: Option<i64>,
+    pub repeated_after_ms: Option<i64>,
+    /// Whether each of the latest commits advanced by one record.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub commits_each_record: bool,
 }
 
 impl Commits {

@@ -12,6 +12,8 @@ use crate::{
 
 /// With the default limit, a backlog that drains within this many limits is not late.
 const DRAIN_LIMITS: f64 = 4.0;
+/// The time that a consumer may need to get a new record.
+const FETCH_MS: i64 = 1_000;
 
 /// When a group last failed, and what was expected of it then.
 #[derive(Clone, Copy, Debug)]
@@ -195,7 +197,7 @@ pub(crate) fn assess(seen: &PartitionPoll<'_>, evidence: &Evidence, consumer: &C
         awaits_turn: consumer.is_busy,
         is_blocked: evidence.is_blocked,
         is_deserted: rules.is_deserted(),
-        batch: seen.logged.commits.and_then(|commits| commits.batch),
+        is_position_known: rules.is_position_known(),
         idle_ms: evidence.idle_ms,
         since_progress_ms: evidence.since_progress_ms,
         behind_ms: evidence.behind_ms(),
@@ -375,6 +377,15 @@ impl Rules<'_> {
             None if !evidence.is_blocked => Condition::Pending,
             _ => Condition::Stalled,
         }
+    }
+
+    /// Returns whether the consumer commits each record, or has committed the same offset again while records waited.
+    /// Any other one may have processed records that it never committed.
+    fn is_position_known(&self) -> bool {
+        let Some(commits) = self.seen.logged.commits else { return false };
+        let repeated_ms = commits.repeated_after_ms.map(|after_ms| commits.unchanged_ms - after_ms);
+        let has_repeated = repeated_ms.is_some_and(|ms| (0..=self.evidence.idle_ms - FETCH_MS).contains(&ms));
+        commits.commits_each_record || has_repeated
     }
 
     /// Returns whether a commit was overdue when the last member left, as when one hangs and exceeds its poll interval.

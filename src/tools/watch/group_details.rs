@@ -96,7 +96,10 @@ impl ClusterSnapshot {
                 offset.is_none_or(|offset| offset.untold.is_none() && offset.committed != Some(record.committed))
             };
             let record = match details.blocked.get(&group.id) {
-                Some(known) if !has_moved(known) => Some(known.clone()),
+                Some(known) if !has_moved(known) => {
+                    let is_exact = known.is_exact || self.group_verdict(group).record().is_some_and(|now| now.is_exact);
+                    Some(BlockingRecord { is_exact, ..known.clone() })
+                }
                 _ if details.influences.0.contains_key(&group.id) => self.group_verdict(group).record().cloned(),
                 _ => None,
             };

@@ -89,7 +89,7 @@ fn a_rebalance_loop_is_named_although_the_group_is_empty_and_has_no_offsets() {
 #[test]
 fn a_group_that_keeps_restarting_is_explained_with_the_record_that_it_is_stuck_at() {
     let broker = with_backlog();
-    commit(&broker, 0, 2);
+    (0..=2).for_each(|offset| commit(&broker, 0, offset));
     (0..4).for_each(|_| join_and_leave(&broker));
     // The record is blamed once a commit is overdue.
     assert_eq!(run(&broker, "groups declare g --service --limit 1s").code, 0);

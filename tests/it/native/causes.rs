@@ -26,14 +26,17 @@ fn add_waiting_service(broker: &Broker) {
     run(broker, "groups declare g --service --limit 1s");
 }
 
-/// Joins the group, and leaves it without a commit.
-async fn crash(bootstrap: String) {
+/// Joins the group, and leaves it without progress. It may commit its position again.
+async fn crash(bootstrap: String, commits: bool) {
     let cluster = Cluster::new(ClientConfig::new(vec![bootstrap]));
     let config = ConsumerConfig { group: Some("g".into()), auto_commit: None, ..ConsumerConfig::default() };
     let mut member = Consumer::subscribe(cluster, config, vec!["t".to_owned()]).unwrap();
 
     while member.positions().next().is_none() {
         member.poll(Duration::from_millis(100)).await.unwrap();
+    }
+    if commits {
+        member.commit_at(&[(("t".to_owned(), 0), 5)]).await.unwrap();
     }
     member.close().await.unwrap();
 }
@@ -57,9 +60,15 @@ fn a_record_is_blamed_only_after_consumers_have_failed_on_it_and_until_the_offse
     assert!(!stopped.contains("reset-offsets"), "{stopped}");
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    (0..3).for_each(|_| runtime.block_on(crash(broker.bootstrap())));
+    (0..3).for_each(|_| runtime.block_on(crash(broker.bootstrap(), false)));
     let blocked = health_with(&broker, "does not get past offset 5 of t-0");
-    assert!(blocked.contains("logbus groups reset-offsets g --topic t:0 --to-offset 6"), "{blocked}");
+    assert!(!blocked.contains("reset-offsets"), "it may fail on a later record: {blocked}");
+
+    let has_skip = wait_until(|| {
+        runtime.block_on(crash(broker.bootstrap(), true));
+        run(&broker, "health").contains("logbus groups reset-offsets g --topic t:0 --to-offset 6")
+    });
+    assert!(has_skip, "{}", run(&broker, "health"));
 
     run(&broker, "groups reset-offsets g --topic t:0 --to-offset 6 --execute");
     let skipped = run(&broker, "health");

@@ -152,7 +152,6 @@ mod incidents {
         play("t", "Press x to abort it", "would terminate the transaction of refunds");
     }
 
-    /// The consumer commits only the offsets that advance, so the stuck partition has no recent commit.
     #[test]
     fn the_first_bad_record_is_still_named_after_a_minute() {
         let home = tempfile::tempdir().unwrap();

@@ -86,7 +86,7 @@ impl Drop for Application {
     }
 }
 
-/// Processes and commits the records of one poll. Returns whether it has failed on one.
+/// Processes the records of one poll, and commits each. Returns whether it has failed on one.
 async fn process(consumer: &mut Consumer, processed: &Mutex<Vec<String>>) -> Result<bool> {
     let mut has_failed = false;
 
@@ -105,12 +105,14 @@ async fn process(consumer: &mut Consumer, processed: &Mutex<Vec<String>>) -> Res
             consumer.pause(&at);
             has_failed = true;
         }
-        consumer.commit_at(&[(at, bad_offset.unwrap_or(next))]).await?;
+        for offset in fetched.start() + 1..=bad_offset.unwrap_or(next) {
+            consumer.commit_at(&[(at.clone(), offset)]).await?;
+        }
     }
     Ok(has_failed)
 }
 
-/// Starts a consumer, and waits until it has stopped at offset 1 of partition 0.
+/// Starts a consumer, and waits until it has stopped at offset 3 of partition 0.
 fn blocked_group(protocol: GroupProtocol, failure: Failure) -> (LocalCluster, Application) {
     let cluster = LocalCluster::start(1, &FAST_GROUPS);
     cluster.tool("topics create orders --partitions 2");
@@ -119,7 +121,7 @@ fn blocked_group(protocol: GroupProtocol, failure: Failure) -> (LocalCluster, Ap
 
     produce(cluster.bootstrap(), "orders", "1", "other\n");
     assert!(wait_until(|| application.has_processed("other")));
-    produce(cluster.bootstrap(), "orders", "0", "before\nbad\nafter\nlast\n");
+    produce(cluster.bootstrap(), "orders", "0", "first\nsecond\nbefore\nbad\nafter\nlast\n");
     assert!(wait_until(|| application.has_processed("before")));
     (cluster, application)
 }
@@ -139,7 +141,7 @@ fn skips_from_top(protocol: GroupProtocol, failure: Failure) {
     let args = ["top", "--disk", "100", "-b", cluster.bootstrap()];
     let Some(top) = Terminal::run("a skip from top", &args, undo.path()) else { return };
 
-    let screen = preview(&top, "reset-offsets billing --topic orders:0 --to-offset 2 --evict");
+    let screen = preview(&top, "reset-offsets billing --topic orders:0 --to-offset 4 --evict");
     assert!(screen.contains("would skip 1 record in 1 partition"), "{screen}");
     assert!(!application.has_processed("after"));
     top.type_text("y");
@@ -173,7 +175,7 @@ fn x_skips_the_record_of_a_kip_848_crash_loop() {
 fn the_suggested_command_previews_the_skip_and_yes_applies_it() {
     for (protocol, failure) in [(GroupProtocol::Classic, Failure::Crash), (GroupProtocol::Consumer, Failure::Pause)] {
         let (cluster, application) = blocked_group(protocol, failure);
-        let skip = "groups reset-offsets billing --topic orders:0 --to-offset 2 --evict";
+        let skip = "groups reset-offsets billing --topic orders:0 --to-offset 4 --evict";
 
         let previewed = cluster.tool(skip).out;
         assert!(previewed.contains("Nothing was changed: add --yes to apply."), "{previewed}");

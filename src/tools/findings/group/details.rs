@@ -56,8 +56,8 @@ pub struct BlockingRecord {
     pub offset: i64,
     /// The group's committed offset. Transaction markers may lie between the two.
     pub committed: i64,
-    /// The number of records from `offset` on that may be the bad one, if the consumer commits in batches.
-    pub batch: Option<i64>,
+    /// Whether consumers are known to fail on this record. Otherwise, the bad one may be a later one.
+    pub is_exact: bool,
 }
 
 /// The members of a group.

@@ -67,12 +67,19 @@ fn a_member_that_hangs_and_then_leaves_has_deserted_its_partition() {
 }
 
 #[test]
-fn only_equal_steps_show_that_a_consumer_commits_in_batches() {
-    let batch = |behind: [i64; 4]| {
-        let commits = history([240, 230, 220, 210].into_iter().zip(behind.map(|records| COMMITTED - records)));
-        at_once(Group::Member, &commits, 200).batch
+fn a_position_is_known_from_commits_of_single_records_or_from_one_that_is_repeated_while_records_wait() {
+    let is_known = |commits: &[(i64, i64)], age| {
+        let commits = history(commits.iter().map(|(ago, behind)| (*ago, COMMITTED - behind)));
+        at_once(Group::Member, &commits, age).is_position_known
     };
-    assert_eq!([batch([30, 20, 10, 0]), batch([25, 15, 5, 0]), batch([3, 2, 1, 0])], [Some(10), None, None]);
+
+    assert!(is_known(&[(230, 2), (220, 1), (210, 0)], 200));
+    assert!(is_known(&[(230, 9), (220, 0), (190, 0)], 200));
+
+    assert!(!is_known(&[(230, 100), (220, 50), (210, 0)], 200), "equal batches");
+    assert!(!is_known(&[(230, 63), (220, 1), (210, 0)], 200), "a timer");
+    assert!(!is_known(&[(210, 0)], 200), "the first commit");
+    assert!(!is_known(&[(230, 9), (220, 0), (210, 0)], 200), "it was idle at its last commit");
 }
 
 #[test]

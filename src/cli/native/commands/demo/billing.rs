@@ -66,7 +66,9 @@ impl Billing {
         }
 
         self.consumer.commit_at(&Vec::from_iter(self.offsets.clone())).await?;
-        self.offsets.clear();
+        // It commits the offset of the bad order again and again, as Java's automatic commits do.
+        let blocked_at = self.bad_order.as_ref().filter(|_| self.is_blocked).map(|(at, _)| at);
+        self.offsets.retain(|at, _| Some(at) == blocked_at);
         Ok(())
     }
 

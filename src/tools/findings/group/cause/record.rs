@@ -14,8 +14,9 @@ pub(in super::super) fn find(states: &[PartitionState<'_>], details: Details<'_>
         let is_there = |state: &PartitionState<'_>| {
             (state.topic, state.partition, state.committed) == (&*known.topic, known.partition, Some(known.committed))
         };
-        if states.iter().any(|state| is_there(state) && may_be_blocked(state)) {
-            return Some(known.clone());
+        if let Some(state) = states.iter().find(|state| is_there(state) && may_be_blocked(state)) {
+            let is_exact = known.is_exact || state.assessment.is_position_known;
+            return Some(BlockingRecord { is_exact, ..known.clone() });
         }
     }
 
@@ -40,8 +41,8 @@ pub(in super::super) fn find(states: &[PartitionState<'_>], details: Details<'_>
     let is_next =
         |run: &&MarkerRun| (&*run.topic, run.partition, run.from) == (first.topic, first.partition, committed);
     let offset = influences.marker_runs.iter().find(is_next).map_or(committed, |run| run.to);
-    let batch = first.assessment.batch;
-    Some(BlockingRecord { topic: first.topic.to_owned(), partition: first.partition, offset, committed, batch })
+    let is_exact = first.assessment.is_position_known;
+    Some(BlockingRecord { topic: first.topic.to_owned(), partition: first.partition, offset, committed, is_exact })
 }
 
 /// A lag of one may be a commit of the last record's offset instead of the next one.
@@ -83,21 +84,19 @@ fn has_stopped_alone(first: &PartitionState<'_>, states: &[PartitionState<'_>]) 
 }
 
 pub(super) fn cause(case: &Case<'_>, record: &BlockingRecord) -> Cause {
-    let BlockingRecord { topic, partition, offset, batch, .. } = record.clone();
+    let BlockingRecord { topic, partition, offset, is_exact, .. } = record.clone();
     let consumer =
         case.member_of(case.example).map_or("its consumer".to_owned(), |member| format!("member {}", member.name()));
+    let sentence = format!("{consumer} does not get past offset {offset} of {topic}-{partition}");
 
-    let cause = if let Some(batch) = batch {
-        let last = offset.saturating_add(batch - 1);
-        let sentence = format!("{consumer} does not get past offsets {offset} to {last} of {topic}-{partition}");
-        let next = format!("it commits {batch} records at a time, so find the offset of the bad one in its log");
-        Cause::new(Reason::BlockingRecord, sentence, next)
-    } else {
-        let sentence = format!("{consumer} does not get past offset {offset} of {topic}-{partition}");
+    let cause = if is_exact {
         let check = Next::from(format!("check that the consumer's log names offset {offset}, then skip it with "));
         let skip = Fix::SkipRecord { group: case.group.to_owned(), topic, partition, offset };
-        let caution = "it fails there or later in the same poll, and the reset skips that record for good";
-        Cause::new(Reason::BlockingRecord, sentence, check.then(skip)).with_caution(caution)
+        Cause::new(Reason::BlockingRecord, sentence, check.then(skip)).with_caution("a skip loses that record")
+    } else {
+        let next = "find the bad record in the consumer's log, and make the consumer handle it";
+        let caution = "it may fail on a later record, because it does not commit each one";
+        Cause::new(Reason::BlockingRecord, sentence, next).with_caution(caution)
     };
     Cause { record: Some(record.clone()), ..cause }
 }

@@ -71,6 +71,7 @@ impl Scene {
         let found = RebalanceLoop { previous_rejoin_ms: 20_000, ..RebalanceLoop::default() };
         let assessment = Assessment {
             rebalance_loop: Some(found),
+            is_position_known: true,
             since_progress_ms: Some(since_progress_ms),
             idle_ms: since_progress_ms,
             is_blocked: since_progress_ms >= 30_000,
@@ -142,6 +143,7 @@ fn standstill(condition: Condition) -> Assessment {
         since_progress_ms: Some(60_000),
         in_rate: Some(2.0),
         out_rate: Some(0.0),
+        is_position_known: true,
         ..Assessment::default()
     }
 }
@@ -240,7 +242,7 @@ fn a_blocking_record_is_skipped_with_a_caution() {
     let scene = Scene::with_members(1).flowing(0, 2.0, 2.0).blocked(0, 120);
     let finding = scene.verdict().findings.remove(0);
     assert_eq!(finding.cause, "group g is stalled; member app-0 (10.0.0.7) does not get past offset 40 of t-1");
-    assert!(finding.to_string().contains("skips that record"), "{finding}");
+    assert!(finding.to_string().contains("loses that record"), "{finding}");
     assert_eq!((scene.skip(), finding.since.unwrap().ms), (Some((1, 40)), NOW_MS - 60_000));
 
     let markers = MarkerRun { topic: "t".into(), partition: 1, from: 40, to: 43 };
@@ -248,11 +250,11 @@ fn a_blocking_record_is_skipped_with_a_caution() {
 }
 
 #[test]
-fn no_single_record_is_skipped_for_a_consumer_that_commits_in_batches() {
-    let batched = Assessment { is_blocked: true, batch: Some(10), ..standstill(Condition::Stalled) };
+fn no_record_is_skipped_for_a_consumer_that_may_fail_on_a_later_one() {
+    let batched = Assessment { is_blocked: true, is_position_known: false, ..standstill(Condition::Stalled) };
     let cause = Scene::with_members(1).add(Some(0), 120, batched).cause();
     assert_eq!(cause.next.fix(), None);
-    assert!(cause.sentence.unwrap().ends_with("does not get past offsets 40 to 49 of t-0"));
+    assert!(cause.sentence.unwrap().ends_with("does not get past offset 40 of t-0"));
 }
 
 #[test]
@@ -357,7 +359,7 @@ fn a_blocked_group_has_the_same_finding_with_and_without_members() {
 fn a_record_that_was_blamed_needs_no_more_evidence_until_the_offset_moves() {
     let skip = |committed| {
         let blocked =
-            Some(BlockingRecord { topic: "t".into(), partition: 0, offset: committed, committed, batch: None });
+            Some(BlockingRecord { topic: "t".into(), partition: 0, offset: committed, committed, is_exact: true });
         Scene { blocked, influences: None, ..Scene::with_members(1).stalled(0, 120).emptied() }.skip()
     };
     assert_eq!([skip(40), skip(39)], [Some((0, 40)), None]);

@@ -2,6 +2,7 @@
 
 import { h } from "../lib/dom.js";
 import { bytes, capitalized, clock, timeCell } from "../lib/format.js";
+import { actionButton } from "../ui/dialog.js";
 import { button, card, command, muted, notice, when } from "../ui/parts.js";
 import { plainTable } from "../ui/table.js";
 import { nextStep } from "../ui/verdict.js";
@@ -56,6 +57,17 @@ export function stuckPartition(context, { text, topic, partition, offset }) {
   );
 }
 
+/**
+ * Lets a user skip the record after they have compared it with the consumer's log.
+ * @param {Context} context
+ * @param {string} group
+ * @param {Explanation["stuck_partitions"][number]} stuck
+ */
+function skipButton(context, group, { topic, partition, offset }) {
+  const fix = { type: "skip_record", group, topic, partition, offset };
+  return h("p", null, actionButton(context, "Skip this record…", { type: "fix", fix }));
+}
+
 /** @param {string[][]} rows */
 function rebalances(rows) {
   const columns = ["Time", "Generation", "Joined", "Left"].map((title, index) => ({
@@ -97,6 +109,7 @@ export function explanationCard(context, { id, level }) {
       explanation.observations.map(({ text }) => h("p", null, text)),
       explanation.stuck_partitions.map((stuck) => stuckPartition(context, stuck)),
       explanation.stuck_note && h("p.muted", null, explanation.stuck_note),
+      explanation.stuck_partitions.map((stuck) => skipButton(context, id, stuck)),
       h(
         "div.commands",
         null,
