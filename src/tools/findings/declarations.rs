@@ -155,18 +155,20 @@ impl PolicyPoller {
     pub fn poll<'a>(&'a mut self, cluster: &'a Cluster, listing: Listing) -> BoxFuture<'a, Policy> {
         Box::pin(async move {
             let timeout = if self.last_read.is_some() { REFRESH_TIMEOUT } else { READ_TIMEOUT };
-            let read = self.reader.read(cluster, listing, timeout).await;
+            let (read, paused) =
+                tokio::join!(self.reader.read(cluster, listing, timeout), self.config.fetch_paused_groups());
             if read.as_ref().is_err_and(|error| error.kind() == ErrorKind::Denied) {
                 cluster.record_denial(Permission::ReadTopic(DECLARATIONS_TOPIC.to_owned()));
             }
 
             let known = self.last_read.as_ref().filter(|stored| stored.exists());
-            let policy = match (read, known) {
+            let mut policy = match (read, known) {
                 (Ok(stored), Some(known)) if stored.is_hidden => self.keep(known, "ACLs hide their topic"),
                 (Ok(stored), _) => self.config.with(self.last_read.insert(stored)),
                 (Err(error), Some(known)) => self.keep(known, &error.to_string()),
                 (Err(error), None) => self.config.combine(Err(error)).policy,
             };
+            policy.set_paused(paused);
 
             for warning in policy.warnings() {
                 warn_once(&Warning::observation(format!(

@@ -109,7 +109,11 @@ impl ClusterSnapshot {
     /// Sets the groups to ignore, and the limits of the others.
     pub fn set_lag_policy(&mut self, policy: Policy) {
         self.history.lag_policy = policy;
-        self.note_paused_connectors();
+
+        // A caller that does not poll Connect has put the paused connectors into the policy.
+        if self.connectors().is_some() {
+            self.note_paused_connectors();
+        }
     }
 
     /// Sets the name of the cluster's profile.
