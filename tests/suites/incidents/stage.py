@@ -194,6 +194,16 @@ class Stage:
         with self.site.connect(coordinator) as connection:
             return protocol.committed_offsets(connection, group).get(topic, {})
 
+    def wait_for_commits(self, group: str, topic: str) -> None:
+        """Waits until a group has shown its commit interval, as one in production has."""
+        totals = {0}
+
+        def has_committed_often() -> bool:
+            totals.add(sum(self.committed(group, topic).values()))
+            return len(totals) > 5
+
+        wait_until("the group commits", has_committed_often)
+
     def lags(self, group: str, topic: str) -> dict[int, int]:
         committed = self.committed(group, topic)
         return {index: end - committed.get(index, 0) for index, end in self.end_offsets(topic).items()}

@@ -17,7 +17,7 @@ class PoisonRecord(Incident):
         self.readers: list[Reader] = []
         self.start_reader()
         self.stage.writer("shipments", rate=2)
-        wait_until("the group commits", lambda: len(self.reader.processed) > 5)
+        self.stage.wait_for_commits("shipping", "shipments")
         self.stage.write("shipments", 1, size=20)
 
         wait_until("the consumer retries the record", lambda: self.reader.retries > 20)

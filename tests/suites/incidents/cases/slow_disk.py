@@ -1,6 +1,6 @@
 from tests.harness import wait_until
 from tests.harness.isolated.slow_writes import SlowWrites
-from tests.suites.incidents.incident import Cause, Incident, Source
+from tests.suites.incidents.incident import Cause, Incident, Source, immune
 
 
 class SlowDisk(Incident):
@@ -11,6 +11,7 @@ class SlowDisk(Incident):
     causes = (Cause("slow-broker:3"),)
     brokers = (3,)
     develops_in_s = 10
+    on_logbus = immune("The cluster demotes the broker within seconds, and `health` names its disk.")
 
     def set_up(self) -> None:
         self.stage.create_topic("offers", 3)
