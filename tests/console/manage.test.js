@@ -241,7 +241,7 @@ describe("topics", () => {
     await more();
     await press("Delete records…");
     await preview({ to: "end" }, /cleanup\.policy is compact/);
-    assert.equal(await dialog().getByRole("button", { name: "Confirm" }).count(), 0);
+    assert.ok(await dialog().getByRole("button", { name: "Confirm" }).isDisabled());
   });
 
   test("a result with errors is not shown as a success", async (sandbox) => {
@@ -356,7 +356,8 @@ describe("groups", () => {
     const { run, go, createTopic } = await sharedCluster(sandbox);
     await createTopic("orders");
     await run("groups reset-offsets unused --topic orders --to-earliest --create --execute");
-    const consumer = "consume orders -g poisoned --from-beginning -n 1 -X enable.auto.commit=false -C shop";
+    await run("groups reset-offsets poisoned --topic orders --to-earliest --create --execute");
+    const consumer = "consume orders -g poisoned -n 1 -X enable.auto.commit=false -C shop";
     for (let restart = 0; restart < 4; restart++) await sandbox.run(consumer);
     // A group is no longer stuck once its consumer has been gone for a while, so the restarts go on.
     const restarts = setInterval(() => sandbox.start(consumer), 10_000);

@@ -25,7 +25,7 @@ from tests.harness import wire
 
 FAILING_CHECKS = {
     State.HEALTHY: [],
-    State.RACK_FENCED: ["under-replicated partitions"],
+    State.RACK_FENCED: ["fenced brokers", "under-replicated partitions"],
     State.NO_CONTROLLER: ["missing active controller"],
 }
 
@@ -80,7 +80,7 @@ def main() -> int:
             print(f"| `health` | {state.value} | {cost} |", flush=True)
             # The mock's latency depends on the machine.
             failing = [check for check in checks if check["level"] == "fail" and check["check"] != "request p99"]
-            if [check["check"] for check in failing] != expected:
+            if sorted(check["check"] for check in failing) != expected:
                 problems.append(f"{state.value}: expected {expected} to fail, but got {failing}")
             if state is State.HEALTHY:
                 plan, cost = run(given.logbus, address, "brokers", "rebalance")

@@ -185,12 +185,15 @@ impl Snapshot {
             for offset in &mut group.offsets {
                 let waiting =
                     response.and_then(|response| response.get(&offset.topic)?.get(&offset.partition)).cloned();
-                // Not every record is fetched on each poll. Keep the known timestamp, which cannot change.
+
+                // Not every record is fetched on each poll. Its timestamp cannot change, and a transaction blocks it
+                // until a poll shows otherwise.
                 let is_still_valid = |old: &Waiting| offset.committed == Some(old.committed) && old.written.is_some();
                 let before = offset.waiting.take().filter(is_still_valid);
                 offset.waiting = match (waiting, before) {
                     (Some(new), Some(old)) if new.lacks_record => {
-                        Some(Waiting { written: old.written, lacks_record: false, ..new })
+                        let held_by = new.held_by.or(old.held_by);
+                        Some(Waiting { written: old.written, lacks_record: false, held_by, ..new })
                     }
                     (new, old) => new.or(old),
                 };

@@ -195,7 +195,7 @@ fn the_probe_follows_a_new_broker_and_a_killed_broker_is_reported() {
     cluster.run_ok("kill 3");
     let expected = [
         "logbus_broker_state{cluster=\"a\",broker=\"3\",state=\"fenced\"} 1\n",
-        "logbus_health_check_info{cluster=\"a\",check=\"fenced brokers\",level=\"warn\",detail=\"broker 3",
+        "logbus_health_check_info{cluster=\"a\",check=\"fenced brokers\",level=\"fail\",detail=\"broker 3",
         "logbus_health_check_level{cluster=\"a\",check=\"under-replicated partitions\",level=\"fail\"} 1\n",
         "logbus_probe_broker_covered{cluster=\"a\",broker=\"3\"} 0\n",
     ];

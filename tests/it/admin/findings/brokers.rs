@@ -19,7 +19,7 @@ use super::traffic::{STEADY, Script, Traffic};
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::certificates::certificate;
 use crate::support::faults::{proxied_broker, rewrite_responses};
-use crate::support::harness::{TinyDisk, command_result, free_address, free_port, logbus, skip, wait_until};
+use crate::support::harness::{TinyDisk, UNSYNCED, command_result, free_address, free_port, logbus, skip, wait_until};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::node::{CLUSTER, Node, NodeBuilder};
 use crate::support::node_cluster::NodeCluster;
@@ -82,7 +82,8 @@ pub fn a_throttled_follower_lags() -> Outcome {
 }
 
 pub fn a_node_stays_down_after_a_crash_of_all_nodes() -> Outcome {
-    let mut cluster = NodeCluster::start(3, "min.insync.replicas=2");
+    // With synced replicas, any in-sync one leads at once.
+    let mut cluster = NodeCluster::start(3, &format!("min.insync.replicas=2\n{UNSYNCED}"));
     cluster.tool("topics create t --assignment 0:1:2");
     cluster.produce(0, "t", b"a");
 
@@ -145,13 +146,13 @@ pub fn isrs_differ_in_every_response() -> Outcome {
         let random = RandomState::new();
         for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             if random.hash_one(partition.partition_index).is_multiple_of(2) {
-                partition.isr_nodes.push(2);
+                partition.isr_nodes.clear();
             }
         }
     });
     let (_broker, proxy) = proxied_broker(&[], vec![flap]);
     TestClient::connect(&proxy).create("t", 60, &[]);
-    Some(Frontends::start(&proxy).agree_on(&["fail isr-flapping"]))
+    Some(Frontends::start(&proxy).agree_on(&["fail isr-flapping", "fail replicas-lagging:1"]))
 }
 
 pub fn producers_exceed_the_network_capacity() -> Outcome {

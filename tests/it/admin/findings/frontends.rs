@@ -166,11 +166,14 @@ impl Frontends {
         let alerts = (!share_of(Frontend::Alerts).is_empty()).then_some(Frontend::Alerts);
         let all = Vec::from_iter(alerts.into_iter().chain(Frontend::POLLING).chain(Frontend::SAMPLING));
 
-        for &frontend in &all {
-            // A sample of an unreachable cluster is an error, and so is every route below `/v3/clusters/{id}`.
+        // A sample of an unreachable cluster is an error, and so is every route below `/v3/clusters/{id}`.
+        let has_result = |frontend: Frontend| {
             let needs_cluster = Frontend::SAMPLING.contains(&frontend) || frontend == Frontend::RestPicture;
-            let has_result = !(needs_cluster && kinds.contains(&Kind::ClusterUnreachable));
-            let expected = has_result.then(|| share_of(frontend));
+            !(needs_cluster && kinds.contains(&Kind::ClusterUnreachable))
+        };
+
+        for &frontend in &all {
+            let expected = has_result(frontend).then(|| share_of(frontend));
             let mut last = None;
             let agrees = wait_until(|| {
                 std::thread::sleep(std::time::Duration::from_millis(500));
@@ -185,7 +188,9 @@ impl Frontends {
             );
         }
 
-        let reports_all = |frontend: Frontend| kinds.iter().all(|kind| frontends_of(*kind).contains(&frontend));
+        let reports_all = |frontend: Frontend| {
+            has_result(frontend) && kinds.iter().all(|kind| frontends_of(*kind).contains(&frontend))
+        };
         self.agree_on_level(findings, reports_all);
 
         for finding in share_of(Frontend::Health) {

@@ -249,7 +249,7 @@ fn a_consumer_that_has_jumped_over_deleted_records_is_found_although_it_has_no_l
     let _polls = Traffic::repeat(move || member.poll());
     frontends.tool("topics trim t --offset 500 --yes");
 
-    let raise = "topics alter t --config retention.ms=3600000";
+    let raise = "configs set --topic t retention.ms=3600000";
     for command in ["health --disk 100", "runbook consumer-lag"] {
         let found = frontends.run(command);
         assert!(found.out.contains("retention overtakes group g") && found.out.contains(raise), "{found:?}");

@@ -101,7 +101,7 @@ incidents! {
         CompactionFailed in CLUSTER => storage::the_cleaner_reaches_a_flipped_bit,
         CoordinatorUnavailable in CLUSTER => storage::a_coordinator_reaches_a_flipped_bit,
         DiskFull in CLUSTER => storage::another_program_fills_the_disk,
-        DiskFilling in POLLERS => storage::a_topic_without_retention_fills_the_disk,
+        DiskFilling in HISTORY => storage::a_topic_without_retention_fills_the_disk,
 
         Reassigning in CLUSTER | PlanStopped in CLUSTER => placement::a_drain_is_killed,
         ThrottleLeft in CLUSTER => placement::a_throttled_topic_is_deleted,

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::TimestampMs;
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 use super::frontends::{Frontends, Outcome};
 use super::traffic::Traffic;
@@ -133,8 +134,13 @@ pub fn a_consumer_reaches_a_flipped_bit() -> Outcome {
     broker.terminate();
     flip_bit(&broker.data().join("t-0"));
     broker.restart();
-    let client = TestClient::connect(&broker.bootstrap());
-    assert!(wait_until(|| client.fetch("t", 0, 0).error_code == ErrorCode::CorruptMessage.code()));
+
+    // The broker closes the connection if it finds the damage while it sends the batch.
+    let partitions = vec![FetchPartition { partition_max_bytes: 1 << 20, ..FetchPartition::default() }];
+    let topics = vec![FetchTopic { topic: "t".to_owned(), partitions, ..FetchTopic::default() }];
+    let _ = TestClient::connect(&broker.bootstrap()).try_send(&FetchRequest { topics, ..FetchRequest::default() });
+    broker.wait_for_log("the log is corrupt");
+
     Some(Frontends::start(&broker.bootstrap()).agree_on(&["fail segment-corrupt:t-0"]))
 }
 

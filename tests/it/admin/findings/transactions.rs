@@ -90,7 +90,7 @@ fn a_group_is_held_back_and_told_to_skip_nothing_while_the_transaction_coordinat
     }
 
     let out = frontends.run("lag g -o json").out;
-    assert!(out.contains("an open transaction in g-0") && out.contains("do not skip records"), "{out}");
+    assert!(out.contains("an open transaction in g-0") && !out.contains("reset-offsets"), "{out}");
 }
 
 #[test]

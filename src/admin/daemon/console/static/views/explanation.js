@@ -1,5 +1,6 @@
 // The output of `logbus explain group`, on a group's page.
 
+import { resource } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { bytes, capitalized, clock, timeCell } from "../lib/format.js";
 import { actionButton } from "../ui/dialog.js";
@@ -87,14 +88,17 @@ function rebalances(rows) {
  * @param {Context} context
  * @param {Group} group
  */
-export function explanationCard(context, { id, level }) {
+export function explanationCard(context, { id, level, verdict }) {
   if (level !== "warn" && level !== "fail" && !context.query.has("explain")) {
     const explain = button("Explain", () => context.setQuery({ explain: "1" }), "small");
     const offer = muted("Find out why the group rebalances or does not advance.");
     return card("Explanation", h("div.explanation", null, offer), explain);
   }
+
+  // The fragment is not sent. It makes a new verdict load a new explanation, so that the two agree.
   /** @type {Resource<Explanation>} */
-  const source = context.get("group/explanation", { id }, REFRESH_MS);
+  const source = resource(`${context.url("group/explanation", { id })}#${verdict}`, REFRESH_MS);
+
   const labelled = (/** @type {string} */ label, /** @type {Child} */ content) =>
     h("div.field", null, h("span.field-label", null, label), content);
   const body = (/** @type {Explanation} */ explanation) => [
