@@ -96,8 +96,8 @@ def findings_about(tools: Tools, group: str) -> list[Finding]:
 
 
 def paste(tools: Tools, command: str) -> None:
-    """Runs a printed command in a shell, in which `logbus` is the binary under test."""
-    line = f"{command} -b {tools.bootstrap}"
+    """Runs a printed command for real, in a shell in which `logbus` is the binary under test."""
+    line = f"{command.removesuffix(' --dry-run')} -b {tools.bootstrap}"
     tools.site.record.note(f"$ {line}")
     script = f'logbus() {{ {shlex.quote(tools.site.logbus)} "$@"; }}\n{line}'
     done = subprocess.run(
