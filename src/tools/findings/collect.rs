@@ -58,6 +58,13 @@ impl Collected {
             topics: TopicEvidence::default(),
         }
     }
+
+    /// Returns the topics that are tiered, or whose configs are unknown.
+    pub fn possibly_tiered_topics(&self) -> Vec<&str> {
+        let config = |name: &str| self.topics.configs.as_ref()?.value.topics.get(name).copied();
+        let names = self.inspection.metadata.topics.keys().map(String::as_str);
+        names.filter(|name| config(name).is_none_or(|config| config.is_tiered)).collect()
+    }
 }
 
 /// What a poller keeps between its surveys, so that it can see trends and rarely repeats a costly request.

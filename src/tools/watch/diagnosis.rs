@@ -13,7 +13,7 @@ use crate::poller::{Source as _, now_ms};
 use crate::{ClusterSnapshot, ClusterSource, lag, polling};
 use logbus_client::{BoxFuture, Cluster};
 use logbus_connect::{ConnectClusters, ConnectError};
-use logbus_findings::collect::{Memory, collect};
+use logbus_findings::collect::{Collected, Memory, collect};
 use logbus_findings::declarations::PolicyConfig;
 use logbus_findings::probe::Probing;
 use logbus_findings::snapshot::Unchecked;
@@ -21,7 +21,7 @@ use logbus_findings::{Evaluation, GroupVerdict, Thresholds};
 use logbus_ops::Result;
 use logbus_ops::evidence::Evidence;
 use logbus_ops::health::{self, Sampling};
-use logbus_ops::tiering::{Poller, Tiers};
+use logbus_ops::tiering::{Poller, Tiers, discover};
 
 /// The time for which a poll stays fresh beyond the sample. A run polls most parts only once.
 const FRESH_FOR: Duration = Duration::from_secs(600);
@@ -162,11 +162,15 @@ pub(crate) async fn run(
         snapshot.take_connectors(client.cluster(), result.map_err(|error| error.to_string()), now_ms());
     }
 
-    let mut memory = Memory::default();
-    let (collected, notices, tiers, run) = tokio::join!(
-        Box::pin(collect(client, inspection, &request.probing, &request.thresholds.limits, &mut memory)),
+    let collecting = async {
+        let limits = &request.thresholds.limits;
+        let collected = Box::pin(collect(client, inspection, &request.probing, limits, &mut Memory::default())).await;
+        let tiers = Box::pin(poll_tiers(client, &collected)).await;
+        (collected, tiers)
+    };
+    let ((collected, tiers), notices, run) = tokio::join!(
+        Box::pin(collecting),
         source.notices(),
-        Box::pin(poll_tiers(client, &evidence)),
         Box::pin(async {
             if has_polled_groups {
                 return SingleRun { has_polled_groups, ..SingleRun::default() };
@@ -183,11 +187,13 @@ pub(crate) async fn run(
     Ok((evidence, connect_errors))
 }
 
-async fn poll_tiers(client: &Cluster, evidence: &Evidence) -> Result<Tiers, String> {
-    if !evidence.is_complete() {
+async fn poll_tiers(client: &Cluster, collected: &Collected) -> Result<Tiers, String> {
+    if !collected.inspection.facts.evidence.is_complete() {
         return Err(OUTAGE.to_owned());
     }
-    Poller::default().survey(client, None).await.map_err(|error| error.to_string())
+
+    let found = discover(client, &collected.possibly_tiered_topics()).await.map_err(|error| error.to_string())?;
+    Poller::default().poll(client, &found).await.map_err(|error| error.to_string())
 }
 
 /// Polls the groups until they have their verdicts. Returns what is left out.
