@@ -14,7 +14,6 @@ class CrashLoop(Incident):
     source = Source("A variation of spring-kafka issue 1287")
     causes = (Cause(*(f"{kind}:invoicing" for kind in (*LAG_KINDS, "group-stopped")), reason="blocking-record"),)
     develops_in_s = LAG_NOTICED_S
-    ends_with_command = True
     is_from_trial = True
 
     def set_up(self) -> None:
